@@ -7,16 +7,16 @@ import (
 	"net"
 	"net/url"
 
+	"github.com/drover-dev/drover/internal/apis/volcano/batch"
+	"github.com/drover-dev/drover/internal/apis/volcano/bus"
+	"github.com/drover-dev/drover/internal/apis/volcano/flow"
+	"github.com/drover-dev/drover/internal/apis/volcano/scheduling"
 	"github.com/drover-dev/drover/internal/app"
 	"github.com/drover-dev/drover/internal/app/machine"
 	"github.com/drover-dev/drover/internal/config"
 	"github.com/drover-dev/drover/internal/controlplane"
 	"github.com/drover-dev/drover/internal/standalone"
 	"github.com/drover-dev/drover/internal/standalone/pki"
-	"github.com/drover-dev/drover/internal/volcano/batch"
-	"github.com/drover-dev/drover/internal/volcano/bus"
-	"github.com/drover-dev/drover/internal/volcano/flow"
-	"github.com/drover-dev/drover/internal/volcano/scheduling"
 )
 
 // parts are what a standalone plane consists of. Clients stop in reverse order: first what makes pods, then what runs them.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Package crds holds the CustomResourceDefinitions of Volcano's kinds, as they are applied to a cluster. They are generated from
-// internal/volcano by `make generate`.
+// internal/apis/volcano by `make generate`.
 package crds
 
 import "embed"

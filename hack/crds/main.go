@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Command crds writes the deep copies of the API types in internal/volcano and the CustomResourceDefinitions in deploy/crds. It is
+// Command crds writes the deep copies of the API types in internal/apis/volcano and the CustomResourceDefinitions in deploy/crds. It is
 // run by `make generate` and takes no arguments.
 //
 // The definitions are those of controller-gen with four changes: descriptions within pod templates and claims are left out, as they
@@ -21,9 +21,9 @@ import (
 )
 
 const (
-	types  = "./internal/volcano/..."
+	types  = "./internal/apis/volcano/..."
 	output = "deploy/crds"
-	header = "# SPDX-License-Identifier: Apache-2.0\n# Generated from internal/volcano by `make generate`.\n"
+	header = "# SPDX-License-Identifier: Apache-2.0\n# Generated from internal/apis/volcano by `make generate`.\n"
 )
 
 func main() {
@@ -33,7 +33,7 @@ func main() {
 }
 
 func run() error {
-	if err := os.Chdir("../.."); err != nil { // go generate runs in the folder of the directive
+	if err := os.Chdir("../../.."); err != nil { // go generate runs in the folder of the directive
 		return err
 	}
 	raw, err := os.MkdirTemp("", "crds-")

@@ -7,8 +7,8 @@ import (
 
 	admissionv1 "k8s.io/api/admission/v1"
 
-	"github.com/drover-dev/drover/internal/jobflow"
-	"github.com/drover-dev/drover/internal/volcano/flow"
+	"github.com/drover-dev/drover/internal/apis/volcano/flow"
+	"github.com/drover-dev/drover/internal/core/jobflow"
 )
 
 // JobFlows returns the webhooks for JobFlows and JobTemplates of Volcano.

@@ -11,8 +11,8 @@ import (
 	admissionv1 "k8s.io/api/admission/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
 
-	"github.com/drover-dev/drover/internal/queue"
-	"github.com/drover-dev/drover/internal/volcano/scheduling"
+	"github.com/drover-dev/drover/internal/apis/volcano/scheduling"
+	"github.com/drover-dev/drover/internal/core/queue"
 )
 
 // notBuiltIn leaves out the making of the queues that every Job may rely on: a process that begins makes them before it answers.

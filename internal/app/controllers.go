@@ -23,7 +23,7 @@ import (
 
 	"github.com/drover-dev/drover/internal/config"
 	"github.com/drover-dev/drover/internal/controller"
-	"github.com/drover-dev/drover/internal/eventqueue"
+	"github.com/drover-dev/drover/internal/kubeclient/eventqueue"
 )
 
 // resync is how often the caches tell everything again. Nothing depends on it.

@@ -25,12 +25,12 @@ import (
 
 	"github.com/drover-dev/drover/deploy/crds"
 	"github.com/drover-dev/drover/internal/admission"
+	"github.com/drover-dev/drover/internal/apis/volcano"
+	"github.com/drover-dev/drover/internal/apis/volcano/batch"
+	"github.com/drover-dev/drover/internal/apis/volcano/scheduling"
 	"github.com/drover-dev/drover/internal/config"
 	"github.com/drover-dev/drover/internal/controller"
-	"github.com/drover-dev/drover/internal/volcano"
-	"github.com/drover-dev/drover/internal/volcano/batch"
-	"github.com/drover-dev/drover/internal/volcano/client"
-	"github.com/drover-dev/drover/internal/volcano/scheduling"
+	"github.com/drover-dev/drover/internal/kubeclient/volcano/client"
 )
 
 // kindsPeriod is how often the API server is asked whether it has Volcano's kinds by now; kindsPause while we install them, and cachePause

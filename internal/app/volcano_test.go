@@ -18,7 +18,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
 
-	"github.com/drover-dev/drover/internal/volcano/client"
+	"github.com/drover-dev/drover/internal/kubeclient/volcano/client"
 )
 
 func TestControllersOfVolcanosKindsStartOnceTheAPIServerAnswers(t *testing.T) {

@@ -24,10 +24,10 @@ const module = "github.com/drover-dev/drover/"
 // layers are the packages of the project, those that may be imported by more first. A package may import what stands in its
 // own group's lines above; packages of one line do not import each other unless one is below the other.
 var layers = [][]string{
-	{"internal/indexset", "internal/backoff", "internal/podstate", "internal/schedule", "internal/atomicfile", "internal/eventqueue", "internal/suggest", "internal/written", "internal/volcano", "internal/gang", "deploy"},
-	{"internal/job", "internal/cronjob", "internal/vcjob", "internal/queue", "internal/jobflow", "internal/config"},
-	{"internal/simulate"},
-	{"internal/controller", "internal/admission", "internal/node", "internal/web"},
+	{"internal/apis", "internal/core/indexset", "internal/core/backoff", "internal/core/podstate", "internal/core/schedule", "internal/core/suggest", "internal/core/gang", "internal/atomicfile", "internal/certs", "internal/version", "deploy"},
+	{"internal/core/job", "internal/core/cronjob", "internal/core/vcjob", "internal/core/queue", "internal/core/jobflow", "internal/config"},
+	{"internal/kubeclient", "internal/testutil"},
+	{"internal/controller", "internal/admission", "internal/node"},
 	{"internal/app", "internal/standalone"},
 	{"internal/cli"},
 	{"internal/controlplane"},
@@ -35,7 +35,7 @@ var layers = [][]string{
 }
 
 // pure packages are data in, plan out.
-var pure = []string{"internal/indexset", "internal/suggest", "internal/backoff", "internal/podstate", "internal/schedule", "internal/job", "internal/cronjob", "internal/vcjob", "internal/gang", "internal/queue", "internal/jobflow"}
+var pure = []string{"internal/core"}
 
 // leaves are the packages of k8s.io/kubernetes that compile in seconds; all others belong to the control plane.
 var leaves = []string{

@@ -38,7 +38,7 @@ import (
 	"github.com/drover-dev/drover/internal/cli/trigger"
 	"github.com/drover-dev/drover/internal/cli/vcctl"
 	"github.com/drover-dev/drover/internal/cli/wait"
-	"github.com/drover-dev/drover/internal/suggest"
+	"github.com/drover-dev/drover/internal/core/suggest"
 )
 
 // Name is the name of the binary, as users call it.

@@ -15,7 +15,7 @@ import (
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/utils/clock"
 
-	"github.com/drover-dev/drover/internal/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob"
 )
 
 // CronJobConfig says how a CronJobController works. The zero value of each field means its default.

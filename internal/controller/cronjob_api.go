@@ -11,7 +11,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/utils/ptr"
 
-	"github.com/drover-dev/drover/internal/written"
+	"github.com/drover-dev/drover/internal/kubeclient/partialmeta"
 )
 
 // cronAPI is what a controller of CronJobs asks of the API server. Errors are those of client-go.
@@ -39,7 +39,7 @@ func (c cronClient) CronJob(ctx context.Context, namespace, name string) (*batch
 
 // StoreCronStatus sends no spec: the API server takes the stored one.
 func (c cronClient) StoreCronStatus(ctx context.Context, _, cron *batchv1.CronJob) (string, error) {
-	stored, err := written.Metadata(ctx, c.client.BatchV1().RESTClient().Put().Namespace(cron.Namespace).Resource("cronjobs").Name(cron.Name).SubResource("status").
+	stored, err := partialmeta.Metadata(ctx, c.client.BatchV1().RESTClient().Put().Namespace(cron.Namespace).Resource("cronjobs").Name(cron.Name).SubResource("status").
 		Body(&batchv1.CronJob{ObjectMeta: cron.ObjectMeta, Status: cron.Status}))
 	if err != nil {
 		return "", err
@@ -52,7 +52,7 @@ func (c cronClient) Job(ctx context.Context, namespace, name string) (*batchv1.J
 }
 
 func (c cronClient) CreateJob(ctx context.Context, j *batchv1.Job) (*batchv1.Job, error) {
-	stored, err := written.Metadata(ctx, c.client.BatchV1().RESTClient().Post().Namespace(j.Namespace).Resource("jobs").Body(j))
+	stored, err := partialmeta.Metadata(ctx, c.client.BatchV1().RESTClient().Post().Namespace(j.Namespace).Resource("jobs").Body(j))
 	if err != nil {
 		return nil, err
 	}

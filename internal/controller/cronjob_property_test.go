@@ -14,8 +14,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
-	"github.com/drover-dev/drover/internal/cronjob"
-	"github.com/drover-dev/drover/internal/simulate"
+	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/testutil/simulate"
 )
 
 // TestCronJobsKeepTheirPromisesWhateverHappens lets users, Jobs, slow watches, failing requests, crashes, sleep and set clocks do

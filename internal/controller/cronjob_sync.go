@@ -12,7 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/resourceversion"
 	"k8s.io/client-go/tools/cache"
 
-	"github.com/drover-dev/drover/internal/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob"
 )
 
 // sync does what was asked for one CronJob.

@@ -17,9 +17,9 @@ import (
 	"k8s.io/utils/clock"
 	"k8s.io/utils/ptr"
 
-	"github.com/drover-dev/drover/internal/cronjob"
-	"github.com/drover-dev/drover/internal/volcano/batch"
-	"github.com/drover-dev/drover/internal/volcano/client"
+	"github.com/drover-dev/drover/internal/apis/volcano/batch"
+	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/kubeclient/volcano/client"
 )
 
 // VCCronJobController runs CronJobs of Volcano.

@@ -22,8 +22,8 @@ import (
 	clocktesting "k8s.io/utils/clock/testing"
 	"k8s.io/utils/ptr"
 
-	"github.com/drover-dev/drover/internal/cronjob"
-	"github.com/drover-dev/drover/internal/simulate"
+	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/testutil/simulate"
 )
 
 // cronWorld is a simulated cluster with a CronJob controller on it that a test moves by hand: what the watches have told, what

@@ -9,8 +9,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/drover-dev/drover/internal/gang"
-	"github.com/drover-dev/drover/internal/podstate"
+	"github.com/drover-dev/drover/internal/core/gang"
+	"github.com/drover-dev/drover/internal/core/podstate"
 )
 
 // cluster is what is free and who has the rest, at one time.

@@ -16,7 +16,7 @@ import (
 	"k8s.io/client-go/util/workqueue"
 	"k8s.io/utils/clock"
 
-	"github.com/drover-dev/drover/internal/job"
+	"github.com/drover-dev/drover/internal/core/job"
 )
 
 // JobConfig says how a JobController works. The zero value of each field means its default.

@@ -15,8 +15,8 @@ import (
 	"k8s.io/client-go/rest"
 	"k8s.io/utils/ptr"
 
-	"github.com/drover-dev/drover/internal/job"
-	"github.com/drover-dev/drover/internal/written"
+	"github.com/drover-dev/drover/internal/core/job"
+	"github.com/drover-dev/drover/internal/kubeclient/partialmeta"
 )
 
 // jobAPI is what a JobController asks of the API server. Errors are those of client-go.
@@ -49,7 +49,7 @@ func (c jobClient) Job(ctx context.Context, namespace, name string) (*batchv1.Jo
 
 // StoreStatus sends no spec: the API server takes the stored one.
 func (c jobClient) StoreStatus(ctx context.Context, j *batchv1.Job) (string, error) {
-	stored, err := written.Metadata(ctx, c.client.BatchV1().RESTClient().Put().Namespace(j.Namespace).Resource("jobs").Name(j.Name).SubResource("status").
+	stored, err := partialmeta.Metadata(ctx, c.client.BatchV1().RESTClient().Put().Namespace(j.Namespace).Resource("jobs").Name(j.Name).SubResource("status").
 		Body(&batchv1.Job{ObjectMeta: j.ObjectMeta, Status: j.Status}))
 	if err != nil {
 		return "", err
@@ -69,7 +69,7 @@ func (c jobClient) Pod(ctx context.Context, namespace, name string) (*corev1.Pod
 }
 
 func (c jobClient) CreatePod(ctx context.Context, p *corev1.Pod) (*corev1.Pod, error) {
-	stored, err := written.Metadata(ctx, c.pods(p.Namespace, c.client.CoreV1().RESTClient().Post()).Body(p))
+	stored, err := partialmeta.Metadata(ctx, c.pods(p.Namespace, c.client.CoreV1().RESTClient().Post()).Body(p))
 	if err != nil {
 		return nil, err
 	}
@@ -116,7 +116,7 @@ func (c jobClient) Untrack(ctx context.Context, namespace string, pod job.PodKey
 		return err
 	}
 	return c.pods(namespace, c.client.CoreV1().RESTClient().Patch(types.StrategicMergePatchType)).Name(pod.Name).
-		SetHeader("Accept", written.OnlyMetadata).Body(body).Do(ctx).Error()
+		SetHeader("Accept", partialmeta.OnlyMetadata).Body(body).Do(ctx).Error()
 }
 
 func (c jobClient) Adopt(ctx context.Context, j *batchv1.Job, a job.Adoption) (*corev1.Pod, error) {

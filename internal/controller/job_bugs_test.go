@@ -17,8 +17,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 
-	"github.com/drover-dev/drover/internal/job"
-	"github.com/drover-dev/drover/internal/simulate"
+	"github.com/drover-dev/drover/internal/core/job"
+	"github.com/drover-dev/drover/internal/testutil/simulate"
 )
 
 // Each of these tests is named after what a user saw.

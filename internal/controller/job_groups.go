@@ -19,7 +19,7 @@ import (
 	schedulingclient "k8s.io/client-go/kubernetes/typed/scheduling/v1beta1"
 	"k8s.io/client-go/tools/cache"
 
-	"github.com/drover-dev/drover/internal/job"
+	"github.com/drover-dev/drover/internal/core/job"
 )
 
 // Names of indexes over Workloads and PodGroups.

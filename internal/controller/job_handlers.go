@@ -7,8 +7,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/drover-dev/drover/internal/job"
-	"github.com/drover-dev/drover/internal/podstate"
+	"github.com/drover-dev/drover/internal/core/job"
+	"github.com/drover-dev/drover/internal/core/podstate"
 )
 
 // The handlers do no work: they note what has happened where the worker will look, and wake it if it could matter. A change

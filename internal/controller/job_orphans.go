@@ -16,7 +16,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/drover-dev/drover/internal/job"
+	"github.com/drover-dev/drover/internal/core/job"
 )
 
 // Keys of the orphan queue name one pod, "pod/<namespace>/<name>", or all pods of a Job that has ended or is gone,

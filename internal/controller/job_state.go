@@ -10,7 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/drover-dev/drover/internal/job"
+	"github.com/drover-dev/drover/internal/core/job"
 )
 
 // jobState is what is remembered of one Job, by UID, between its syncs. All of it can be had again from the API server; after

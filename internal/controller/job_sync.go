@@ -16,8 +16,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/tools/cache"
 
-	"github.com/drover-dev/drover/internal/job"
-	"github.com/drover-dev/drover/internal/podstate"
+	"github.com/drover-dev/drover/internal/core/job"
+	"github.com/drover-dev/drover/internal/core/podstate"
 )
 
 // maxRounds bounds how often one sync writes the status; what is left then is for the next.

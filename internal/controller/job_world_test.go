@@ -20,8 +20,8 @@ import (
 	"k8s.io/client-go/tools/cache"
 	clocktesting "k8s.io/utils/clock/testing"
 
-	"github.com/drover-dev/drover/internal/job"
-	"github.com/drover-dev/drover/internal/simulate"
+	"github.com/drover-dev/drover/internal/core/job"
+	"github.com/drover-dev/drover/internal/testutil/simulate"
 )
 
 var worldBegin = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)

@@ -8,7 +8,7 @@ import (
 	"k8s.io/component-base/metrics"
 	"k8s.io/component-base/metrics/legacyregistry"
 
-	"github.com/drover-dev/drover/internal/volcano/flow"
+	"github.com/drover-dev/drover/internal/apis/volcano/flow"
 )
 
 // The metrics of Volcano's JobFlow controller, by the same names and with the same labels.

@@ -26,9 +26,9 @@ import (
 	"k8s.io/client-go/tools/cache"
 	clocktesting "k8s.io/utils/clock/testing"
 
-	"github.com/drover-dev/drover/internal/jobflow"
-	"github.com/drover-dev/drover/internal/volcano/batch"
-	"github.com/drover-dev/drover/internal/volcano/flow"
+	"github.com/drover-dev/drover/internal/apis/volcano/batch"
+	"github.com/drover-dev/drover/internal/apis/volcano/flow"
+	"github.com/drover-dev/drover/internal/core/jobflow"
 )
 
 // flowWorld is an API server with one JobFlow, and a controller on it that a test moves by hand.

@@ -23,12 +23,12 @@ import (
 	"k8s.io/utils/clock"
 	"k8s.io/utils/ptr"
 
-	"github.com/drover-dev/drover/internal/gang"
-	"github.com/drover-dev/drover/internal/podstate"
-	"github.com/drover-dev/drover/internal/volcano/batch"
-	"github.com/drover-dev/drover/internal/volcano/client"
-	"github.com/drover-dev/drover/internal/volcano/scheduling"
-	"github.com/drover-dev/drover/internal/written"
+	"github.com/drover-dev/drover/internal/apis/volcano/batch"
+	"github.com/drover-dev/drover/internal/apis/volcano/scheduling"
+	"github.com/drover-dev/drover/internal/core/gang"
+	"github.com/drover-dev/drover/internal/core/podstate"
+	"github.com/drover-dev/drover/internal/kubeclient/partialmeta"
+	"github.com/drover-dev/drover/internal/kubeclient/volcano/client"
 )
 
 const (
@@ -92,7 +92,7 @@ func (c plainClient) Join(ctx context.Context, p *corev1.Pod, group string) erro
 		return fmt.Errorf("writing the PodGroup of pod %q: %w", p.Name, err)
 	}
 	return c.kube.CoreV1().RESTClient().Patch(types.StrategicMergePatchType).Namespace(p.Namespace).Resource("pods").Name(p.Name).
-		SetHeader("Accept", written.OnlyMetadata).Body(body).Do(ctx).Error()
+		SetHeader("Accept", partialmeta.OnlyMetadata).Body(body).Do(ctx).Error()
 }
 
 // PlainPodController makes PodGroups for pods that name a scheduler of Volcano and belong to none: pods without an owner, and those

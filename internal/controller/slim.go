@@ -10,10 +10,10 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/drover-dev/drover/internal/job"
-	"github.com/drover-dev/drover/internal/podstate"
-	"github.com/drover-dev/drover/internal/vcjob"
-	"github.com/drover-dev/drover/internal/volcano/batch"
+	"github.com/drover-dev/drover/internal/apis/volcano/batch"
+	"github.com/drover-dev/drover/internal/core/job"
+	"github.com/drover-dev/drover/internal/core/podstate"
+	"github.com/drover-dev/drover/internal/core/vcjob"
 )
 
 // slimmer cuts objects down to what controllers look at before they go into a cache, so that the caches of a large cluster

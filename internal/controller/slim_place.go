@@ -11,8 +11,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	resourcehelper "k8s.io/component-helpers/resource"
 
-	"github.com/drover-dev/drover/internal/podstate"
-	"github.com/drover-dev/drover/internal/volcano/batch"
+	"github.com/drover-dev/drover/internal/apis/volcano/batch"
+	"github.com/drover-dev/drover/internal/core/podstate"
 )
 
 // place keeps of a pod where it is, who places it and, until it has ended, what it requests in sum, in Spec.Resources.

@@ -15,12 +15,12 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/utils/ptr"
 
-	"github.com/drover-dev/drover/internal/vcjob"
-	"github.com/drover-dev/drover/internal/volcano/batch"
-	"github.com/drover-dev/drover/internal/volcano/bus"
-	"github.com/drover-dev/drover/internal/volcano/client"
-	"github.com/drover-dev/drover/internal/volcano/scheduling"
-	"github.com/drover-dev/drover/internal/written"
+	"github.com/drover-dev/drover/internal/apis/volcano/batch"
+	"github.com/drover-dev/drover/internal/apis/volcano/bus"
+	"github.com/drover-dev/drover/internal/apis/volcano/scheduling"
+	"github.com/drover-dev/drover/internal/core/vcjob"
+	"github.com/drover-dev/drover/internal/kubeclient/partialmeta"
+	"github.com/drover-dev/drover/internal/kubeclient/volcano/client"
 )
 
 // vcjobAPI is what a VCJobController asks of the API server. Errors are those of client-go.
@@ -119,7 +119,7 @@ func (c vcjobClient) Pod(ctx context.Context, namespace, name string) (*corev1.P
 }
 
 func (c vcjobClient) CreatePod(ctx context.Context, p *corev1.Pod) (*corev1.Pod, error) {
-	stored, err := written.Metadata(ctx, c.kube.CoreV1().RESTClient().Post().Namespace(p.Namespace).Resource("pods").Body(p))
+	stored, err := partialmeta.Metadata(ctx, c.kube.CoreV1().RESTClient().Post().Namespace(p.Namespace).Resource("pods").Body(p))
 	if err != nil {
 		return nil, err
 	}
@@ -139,7 +139,7 @@ func (c vcjobClient) MarkPod(ctx context.Context, namespace string, pod vcjob.Po
 		return fmt.Errorf("writing the mark of pod %q: %w", pod.Name, err)
 	}
 	return c.kube.CoreV1().RESTClient().Patch(types.StrategicMergePatchType).Namespace(namespace).Resource("pods").Name(pod.Name).
-		SetHeader("Accept", written.OnlyMetadata).Body(body).Do(ctx).Error()
+		SetHeader("Accept", partialmeta.OnlyMetadata).Body(body).Do(ctx).Error()
 }
 
 func (c vcjobClient) DeletePod(ctx context.Context, namespace string, pod vcjob.PodKey) error {

@@ -9,13 +9,13 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/drover-dev/drover/internal/gang"
-	"github.com/drover-dev/drover/internal/podstate"
-	"github.com/drover-dev/drover/internal/queue"
-	"github.com/drover-dev/drover/internal/vcjob"
-	"github.com/drover-dev/drover/internal/volcano/batch"
-	"github.com/drover-dev/drover/internal/volcano/bus"
-	"github.com/drover-dev/drover/internal/volcano/scheduling"
+	"github.com/drover-dev/drover/internal/apis/volcano/batch"
+	"github.com/drover-dev/drover/internal/apis/volcano/bus"
+	"github.com/drover-dev/drover/internal/apis/volcano/scheduling"
+	"github.com/drover-dev/drover/internal/core/gang"
+	"github.com/drover-dev/drover/internal/core/podstate"
+	"github.com/drover-dev/drover/internal/core/queue"
+	"github.com/drover-dev/drover/internal/core/vcjob"
 )
 
 // The handlers do no work: they wake the worker of a Job, and note what the caches do not hold: pods that are gone, and when a

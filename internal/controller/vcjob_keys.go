@@ -12,7 +12,7 @@ import (
 	"fmt"
 	"math/big"
 
-	"github.com/drover-dev/drover/internal/vcjob/plugin"
+	"github.com/drover-dev/drover/internal/core/vcjob/plugin"
 )
 
 // sshKeyBits is the size of the keys of a Job, as Volcano makes them.

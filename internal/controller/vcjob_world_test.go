@@ -25,13 +25,13 @@ import (
 	"k8s.io/client-go/tools/cache"
 	clocktesting "k8s.io/utils/clock/testing"
 
-	"github.com/drover-dev/drover/internal/gang"
-	"github.com/drover-dev/drover/internal/simulate"
-	"github.com/drover-dev/drover/internal/vcjob"
-	"github.com/drover-dev/drover/internal/vcjob/plugin"
-	"github.com/drover-dev/drover/internal/volcano/batch"
-	"github.com/drover-dev/drover/internal/volcano/bus"
-	"github.com/drover-dev/drover/internal/volcano/scheduling"
+	"github.com/drover-dev/drover/internal/apis/volcano/batch"
+	"github.com/drover-dev/drover/internal/apis/volcano/bus"
+	"github.com/drover-dev/drover/internal/apis/volcano/scheduling"
+	"github.com/drover-dev/drover/internal/core/gang"
+	"github.com/drover-dev/drover/internal/core/vcjob"
+	"github.com/drover-dev/drover/internal/core/vcjob/plugin"
+	"github.com/drover-dev/drover/internal/testutil/simulate"
 )
 
 // vcWorld is a simulated cluster with a controller of Volcano's Jobs on it that a test moves by hand.

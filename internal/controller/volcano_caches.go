@@ -12,10 +12,10 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/tools/cache"
 
-	"github.com/drover-dev/drover/internal/volcano/batch"
-	"github.com/drover-dev/drover/internal/volcano/bus"
-	"github.com/drover-dev/drover/internal/volcano/client"
-	"github.com/drover-dev/drover/internal/volcano/scheduling"
+	"github.com/drover-dev/drover/internal/apis/volcano/batch"
+	"github.com/drover-dev/drover/internal/apis/volcano/bus"
+	"github.com/drover-dev/drover/internal/apis/volcano/scheduling"
+	"github.com/drover-dev/drover/internal/kubeclient/volcano/client"
 )
 
 // VolcanoCaches follow Volcano's kinds for all controllers of them.

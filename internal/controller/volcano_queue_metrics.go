@@ -8,7 +8,7 @@ import (
 	"k8s.io/component-base/metrics"
 	"k8s.io/component-base/metrics/legacyregistry"
 
-	"github.com/drover-dev/drover/internal/queue"
+	"github.com/drover-dev/drover/internal/core/queue"
 )
 
 // The metrics of Volcano's queue controller, by the same names and with the same labels.

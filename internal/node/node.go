@@ -28,7 +28,7 @@ import (
 	"k8s.io/client-go/tools/record"
 	"k8s.io/utils/clock"
 
-	"github.com/drover-dev/drover/internal/eventqueue"
+	"github.com/drover-dev/drover/internal/kubeclient/eventqueue"
 	"github.com/drover-dev/drover/internal/node/image"
 	"github.com/drover-dev/drover/internal/node/machine"
 	"github.com/drover-dev/drover/internal/node/objects"

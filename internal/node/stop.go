@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/drover-dev/drover/internal/job"
+	"github.com/drover-dev/drover/internal/core/job"
 	"github.com/drover-dev/drover/internal/node/logs"
 	"github.com/drover-dev/drover/internal/node/podlife"
 	"github.com/drover-dev/drover/internal/node/process"

@@ -5,7 +5,7 @@ package standalone
 import (
 	"fmt"
 
-	"github.com/drover-dev/drover/internal/suggest"
+	"github.com/drover-dev/drover/internal/core/suggest"
 )
 
 // Error is what a person can do something about. It reads "<Doing>: <Err>".

@@ -17,8 +17,8 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/utils/ptr"
 
-	"github.com/drover-dev/drover/internal/cronjob"
-	"github.com/drover-dev/drover/internal/testkit/plane"
+	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/testutil/plane"
 )
 
 var cronKillsFlag = flag.Int("cron-kills", 30, "how often the crash test of CronJobs kills the whole process")

@@ -28,7 +28,7 @@ import (
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
 
-	"github.com/drover-dev/drover/internal/testkit/plane"
+	"github.com/drover-dev/drover/internal/testutil/plane"
 )
 
 // proxy stands between clients and the API server of a plane, and does at command what networks and busy servers do. Who a client is

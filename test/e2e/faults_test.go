@@ -29,12 +29,12 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/utils/ptr"
 
+	"github.com/drover-dev/drover/internal/apis/volcano/batch"
+	"github.com/drover-dev/drover/internal/apis/volcano/flow"
 	"github.com/drover-dev/drover/internal/config"
-	"github.com/drover-dev/drover/internal/cronjob"
-	"github.com/drover-dev/drover/internal/testkit/plane"
-	"github.com/drover-dev/drover/internal/volcano/batch"
-	"github.com/drover-dev/drover/internal/volcano/client"
-	"github.com/drover-dev/drover/internal/volcano/flow"
+	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/kubeclient/volcano/client"
+	"github.com/drover-dev/drover/internal/testutil/plane"
 )
 
 const (

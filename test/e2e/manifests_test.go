@@ -25,7 +25,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/yaml"
 	"k8s.io/client-go/kubernetes"
 
-	"github.com/drover-dev/drover/internal/testkit/plane"
+	"github.com/drover-dev/drover/internal/testutil/plane"
 )
 
 // published is a manifest that another project publishes, on a plane. What its images would bring is stood in for by commands of this

@@ -21,10 +21,10 @@ import (
 	"k8s.io/apimachinery/pkg/util/yaml"
 	"k8s.io/client-go/kubernetes"
 
-	"github.com/drover-dev/drover/internal/testkit/plane"
-	"github.com/drover-dev/drover/internal/volcano/batch"
-	"github.com/drover-dev/drover/internal/volcano/bus"
-	"github.com/drover-dev/drover/internal/volcano/client"
+	"github.com/drover-dev/drover/internal/apis/volcano/batch"
+	"github.com/drover-dev/drover/internal/apis/volcano/bus"
+	"github.com/drover-dev/drover/internal/kubeclient/volcano/client"
+	"github.com/drover-dev/drover/internal/testutil/plane"
 )
 
 var volcanoKillsFlag = flag.Int("volcano-kills", 50, "how often the crash test of Volcano's Jobs kills the whole process")

@@ -38,12 +38,12 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/utils/ptr"
 
+	"github.com/drover-dev/drover/internal/apis/volcano/batch"
+	"github.com/drover-dev/drover/internal/apis/volcano/bus"
+	"github.com/drover-dev/drover/internal/apis/volcano/scheduling"
 	"github.com/drover-dev/drover/internal/config"
-	"github.com/drover-dev/drover/internal/testkit/plane"
-	"github.com/drover-dev/drover/internal/volcano/batch"
-	"github.com/drover-dev/drover/internal/volcano/bus"
-	"github.com/drover-dev/drover/internal/volcano/client"
-	"github.com/drover-dev/drover/internal/volcano/scheduling"
+	"github.com/drover-dev/drover/internal/kubeclient/volcano/client"
+	"github.com/drover-dev/drover/internal/testutil/plane"
 )
 
 // TestVolcanoJobsInRareSituations shares one plane between what needs more of the API server than a script can have. It does not run beside

@@ -13,9 +13,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/drover-dev/drover/internal/testkit/plane"
-	"github.com/drover-dev/drover/internal/volcano/batch"
-	"github.com/drover-dev/drover/internal/volcano/client"
+	"github.com/drover-dev/drover/internal/apis/volcano/batch"
+	"github.com/drover-dev/drover/internal/kubeclient/volcano/client"
+	"github.com/drover-dev/drover/internal/testutil/plane"
 )
 
 // completes awaits the end of the Job, and checks that what its plugins have made is gone and which pods are left.

@@ -16,7 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/client-go/dynamic"
 
-	"github.com/drover-dev/drover/internal/testkit/plane"
+	"github.com/drover-dev/drover/internal/testutil/plane"
 )
 
 // Kubernetes' own collector looks for new kinds every half a minute, and forgets what belongs to their objects until then.

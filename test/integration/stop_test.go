@@ -21,7 +21,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/drover-dev/drover/internal/testkit/plane"
+	"github.com/drover-dev/drover/internal/testutil/plane"
 )
 
 func TestSIGTERMStopsAPlaneInTimeAndLeavesNothing(t *testing.T) {

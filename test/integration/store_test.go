@@ -11,7 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes"
 
-	"github.com/drover-dev/drover/internal/testkit/plane"
+	"github.com/drover-dev/drover/internal/testutil/plane"
 )
 
 // The store is in the same process, so nothing that is read or written goes through its socket.

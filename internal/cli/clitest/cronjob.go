@@ -11,7 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 
-	"github.com/drover-dev/drover/internal/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob"
 )
 
 // CronJobOption changes a CronJob in the making.

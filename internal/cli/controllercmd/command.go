@@ -24,7 +24,7 @@ import (
 	"github.com/drover-dev/drover/internal/app/cores"
 	"github.com/drover-dev/drover/internal/cli/release"
 	"github.com/drover-dev/drover/internal/config"
-	"github.com/drover-dev/drover/internal/job"
+	"github.com/drover-dev/drover/internal/core/job"
 )
 
 // Exit codes of drover-controller.

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drover-dev/drover/internal/cli/command"
-	"github.com/drover-dev/drover/internal/schedule"
+	"github.com/drover-dev/drover/internal/core/schedule"
 )
 
 // LintOptions is what the command line asks for.

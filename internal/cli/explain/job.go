@@ -18,8 +18,8 @@ import (
 	"k8s.io/client-go/kubernetes"
 
 	"github.com/drover-dev/drover/internal/cli/workload"
-	"github.com/drover-dev/drover/internal/job"
-	"github.com/drover-dev/drover/internal/podstate"
+	"github.com/drover-dev/drover/internal/core/job"
+	"github.com/drover-dev/drover/internal/core/podstate"
 )
 
 // JobView is what the API server holds of one Job of Kubernetes.

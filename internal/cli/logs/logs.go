@@ -24,7 +24,7 @@ import (
 	"github.com/drover-dev/drover/internal/cli/command"
 	"github.com/drover-dev/drover/internal/cli/pick"
 	"github.com/drover-dev/drover/internal/cli/workload"
-	"github.com/drover-dev/drover/internal/indexset"
+	"github.com/drover-dev/drover/internal/core/indexset"
 )
 
 // aheadOfReader is how many logs are opened before their turn to be printed.

@@ -14,7 +14,7 @@ import (
 
 	. "github.com/drover-dev/drover/internal/cli/clitest"
 	"github.com/drover-dev/drover/internal/cli/next"
-	"github.com/drover-dev/drover/internal/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob"
 )
 
 func world() []runtime.Object {

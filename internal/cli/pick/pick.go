@@ -20,7 +20,7 @@ import (
 
 	"github.com/drover-dev/drover/internal/cli/command"
 	"github.com/drover-dev/drover/internal/cli/workload"
-	"github.com/drover-dev/drover/internal/suggest"
+	"github.com/drover-dev/drover/internal/core/suggest"
 )
 
 // Pick is the choice of objects.

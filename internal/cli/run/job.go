@@ -23,7 +23,7 @@ import (
 
 	"github.com/drover-dev/drover/internal/cli/command"
 	"github.com/drover-dev/drover/internal/cli/workload"
-	"github.com/drover-dev/drover/internal/suggest"
+	"github.com/drover-dev/drover/internal/core/suggest"
 )
 
 // rawFlags are flag values that mean something only together with whether they were given.

@@ -20,7 +20,7 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
 
-	"github.com/drover-dev/drover/internal/suggest"
+	"github.com/drover-dev/drover/internal/core/suggest"
 )
 
 // DataDirEnv names the environment variable that holds the data directory when --data-dir is not given.

@@ -12,10 +12,10 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes"
 
+	"github.com/drover-dev/drover/internal/apis/volcano/batch"
+	"github.com/drover-dev/drover/internal/apis/volcano/flow"
 	"github.com/drover-dev/drover/internal/cli/workload"
-	"github.com/drover-dev/drover/internal/jobflow"
-	"github.com/drover-dev/drover/internal/volcano/batch"
-	"github.com/drover-dev/drover/internal/volcano/flow"
+	"github.com/drover-dev/drover/internal/core/jobflow"
 )
 
 // observeFlow reads what the API server holds of one JobFlow. It puts no questions to pods.

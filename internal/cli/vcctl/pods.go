@@ -12,8 +12,8 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/util/duration"
 
-	"github.com/drover-dev/drover/internal/podstate"
-	"github.com/drover-dev/drover/internal/volcano/batch"
+	"github.com/drover-dev/drover/internal/apis/volcano/batch"
+	"github.com/drover-dev/drover/internal/core/podstate"
 )
 
 func newPodList(env *Env) *cobra.Command {

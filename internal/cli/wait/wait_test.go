@@ -21,13 +21,13 @@ import (
 	"k8s.io/apimachinery/pkg/watch"
 	clienttesting "k8s.io/client-go/testing"
 
+	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	. "github.com/drover-dev/drover/internal/cli/clitest"
 	"github.com/drover-dev/drover/internal/cli/command"
 	"github.com/drover-dev/drover/internal/cli/pick"
 	"github.com/drover-dev/drover/internal/cli/target"
 	"github.com/drover-dev/drover/internal/cli/wait"
 	"github.com/drover-dev/drover/internal/cli/workload"
-	"github.com/drover-dev/drover/internal/volcano/batch"
 )
 
 func TestFlags(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/duration"
 	"k8s.io/client-go/kubernetes"
 
-	"github.com/drover-dev/drover/internal/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob"
 )
 
 func cronJobKind() *Kind {

@@ -19,7 +19,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/kubernetes"
 
-	"github.com/drover-dev/drover/internal/podstate"
+	"github.com/drover-dev/drover/internal/core/podstate"
 )
 
 // PodTrouble returns why a pending pod does not get going, as "Reason: message", or "" if it is merely on its way.

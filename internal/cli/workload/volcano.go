@@ -24,7 +24,7 @@ import (
 	"k8s.io/client-go/kubernetes/scheme"
 	"k8s.io/client-go/rest"
 
-	"github.com/drover-dev/drover/internal/volcano"
+	"github.com/drover-dev/drover/internal/apis/volcano"
 )
 
 // This file reaches Volcano's kinds over the connection of a client for Kubernetes' own.

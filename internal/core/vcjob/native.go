@@ -1,0 +1,227 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package vcjob
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/dustin/go-humanize/english"
+	corev1 "k8s.io/api/core/v1"
+	schedulingv1beta1 "k8s.io/api/scheduling/v1beta1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/drover-dev/drover/internal/apis/volcano/batch"
+	"github.com/drover-dev/drover/internal/apis/volcano/scheduling"
+	"github.com/drover-dev/drover/internal/core/gang"
+)
+
+// NativeName returns the name of the PodGroup of Kubernetes for the present round of j. Each round has its own: what the scheduler
+// has found out about the last one says nothing about the next.
+func NativeName(j *batch.Job) string { return GroupName(j) + "-" + itoa(j.Status.Version) }
+
+// together reports whether kube-scheduler is to place the pods together, and if they should be and it cannot, why.
+//
+// kube-scheduler takes a PodGroup only if all its pods have one scheduler and one priority.
+func (t *turn) together() (yes bool, obstacle string) {
+	if !t.o.Options.Native || t.spec.MinAvailable <= 1 && t.o.Native == nil {
+		return false, "" // one pod is always placed all at once
+	}
+	var first *batch.TaskSpec
+	for i := range t.spec.Tasks {
+		task := &t.spec.Tasks[i]
+		switch {
+		case task.Replicas == 0:
+		case task.Template.Spec.SchedulingGroup != nil:
+			return false, "" // their author has grouped them otherwise
+		case first == nil:
+			first = task
+		case t.schedulerOf(first) != t.schedulerOf(task):
+			return false, "tasks " + first.Name + " and " + task.Name + " have different schedulers"
+		case t.priorityOf(first) != t.priorityOf(task):
+			return false, "tasks " + first.Name + " and " + task.Name + " have different priorities"
+		}
+	}
+	return first != nil, ""
+}
+
+func (t *turn) schedulerOf(task *batch.TaskSpec) string {
+	name := task.Template.Spec.SchedulerName
+	setEmpty(&name, t.spec.SchedulerName)
+	return name
+}
+
+func (t *turn) priorityOf(task *batch.TaskSpec) string {
+	name := task.Template.Spec.PriorityClassName
+	setEmpty(&name, t.spec.PriorityClassName)
+	return name
+}
+
+// holdBack leaves out pods that may not be made yet: those beyond the minimum, until the scheduler has placed as many as must be placed at
+// once, and those for which the queue has no room. Otherwise it might place the wrong ones: all workers, say, and no master.
+func (t *turn) holdBack() {
+	there, placed := int32(0), int32(0)
+	t.eachPod(func(p *podView) {
+		if !p.going && !t.isVictim(p) {
+			there++
+			if p.pod.Spec.NodeName != "" { // which one that has failed had, too
+				placed++
+			}
+		}
+	})
+	room := t.roomInQueue()
+	if yes, _ := t.together(); yes && !gang.IsPlaced(t.o.Group) && placed < t.spec.MinAvailable && t.spec.MinAvailable >= sumOfMinima(t.spec) {
+		if most := int(max(0, t.spec.MinAvailable-there)); len(t.plan.Create) > most {
+			t.because("not made before %d are placed: %s", t.spec.MinAvailable, english.Plural(len(t.plan.Create)-most, "pod", ""))
+			t.plan.Create = t.plan.Create[:most]
+		}
+	}
+	all := len(t.plan.Create)
+	t.plan.Create = slices.DeleteFunc(t.plan.Create, func(c Creation) bool { return !room.take(t.spec.Tasks[c.Task].Template.Spec) })
+	if held := all - len(t.plan.Create); held > 0 {
+		text := fmt.Sprintf("queue %q has no room yet for %s", t.spec.Queue, english.Plural(held, "pod", ""))
+		if t.o.Refusal == "" {
+			t.waits("QueueFull", "%s", text)
+		} else {
+			t.because("%s", text)
+		}
+	}
+}
+
+// room is what the pods of a Job may still use.
+type room struct {
+	limited bool
+	left    gang.Amounts
+}
+
+// take reports whether there is room for one more pod, and if so has it used.
+func (r *room) take(spec corev1.PodSpec) bool {
+	if !r.limited {
+		return true
+	}
+	wanted := gang.AmountsOf(gang.Usage(&spec))
+	for name, n := range wanted {
+		if n > r.left[name] {
+			return false
+		}
+	}
+	for name, n := range wanted {
+		r.left[name] -= n
+	}
+	return true
+}
+
+// roomInQueue returns what is left of what the queue has granted. Pods that have ended use nothing any more: so a Job that is larger than
+// its queue goes on with the next ones.
+func (t *turn) roomInQueue() *room {
+	granted, limited := gang.Granted(t.o.Group)
+	r := &room{limited: limited, left: granted.Amounts}
+	if !limited {
+		return r
+	}
+	for i := range t.tasks {
+		var each gang.Amounts
+		for _, p := range t.tasks[i].all {
+			if p.finished() || p.going || t.isVictim(p) {
+				continue
+			}
+			if each == nil {
+				each = gang.AmountsOf(gang.Usage(&t.tasks[i].spec.Template.Spec))
+			}
+			for name, n := range each {
+				r.left[name] -= n
+			}
+		}
+	}
+	return r
+}
+
+// placeTogether has the pods that are made join the PodGroup of Kubernetes, and that made or told how many must be placed at once,
+// where any pod has no node yet.
+func (t *turn) placeTogether() {
+	yes, obstacle := t.together()
+	if obstacle != "" && len(t.plan.Create) > 0 {
+		t.event(corev1.EventTypeWarning, ReasonNotTogether, "The pods are placed one by one: %s, and kube-scheduler places only pods of one scheduler and one priority together", obstacle)
+	}
+	if !yes {
+		return
+	}
+	// Those that come after a change of the priority are placed one by one: a PodGroup keeps its own.
+	name, n := NativeName(t.job), t.o.Native
+	if n == nil || n.Spec.PriorityClassName == t.commonPriority() {
+		for i := range t.plan.Create {
+			t.plan.Create[i].Native = name
+		}
+	}
+	waiting := len(t.plan.Create) > 0
+	t.eachPod(func(p *podView) {
+		waiting = waiting || !p.going && !p.marked && p.pod.Spec.NodeName == "" && !p.finished() && p.version >= t.status.Version
+	})
+	if !waiting {
+		return
+	}
+	count := t.minCount()
+	switch {
+	case n == nil:
+		t.plan.Native = &schedulingv1beta1.PodGroup{
+			ObjectMeta: metav1.ObjectMeta{
+				Namespace: t.job.Namespace, Name: name,
+				Labels:          map[string]string{batch.JobNameKey: t.job.Name},
+				OwnerReferences: []metav1.OwnerReference{*metav1.NewControllerRef(t.o.Group, scheduling.GroupVersion.WithKind("PodGroup"))},
+			},
+			Spec: schedulingv1beta1.PodGroupSpec{
+				SchedulingPolicy:  schedulingv1beta1.PodGroupSchedulingPolicy{Gang: &schedulingv1beta1.GangSchedulingPolicy{MinCount: count}},
+				PriorityClassName: t.commonPriority(),
+			},
+		}
+	case n.Spec.SchedulingPolicy.Gang != nil && n.Spec.SchedulingPolicy.Gang.MinCount != count:
+		next := n.DeepCopy()
+		next.Spec.SchedulingPolicy.Gang.MinCount = count
+		t.plan.Native = next
+	}
+}
+
+// commonPriority returns the priority class of the tasks that have pods, which is one.
+func (t *turn) commonPriority() string {
+	for i := range t.spec.Tasks {
+		if t.spec.Tasks[i].Replicas > 0 {
+			return t.priorityOf(&t.spec.Tasks[i])
+		}
+	}
+	return ""
+}
+
+// minCount returns how many pods of the PodGroup of Kubernetes must be placed at once. The scheduler counts neither pods that have
+// ended nor those outside the PodGroup, and the pods of a task that waits for another do not come before that.
+func (t *turn) minCount() int32 {
+	coming, outside := int32(0), int32(0)
+	for i := range t.tasks {
+		task := &t.tasks[i]
+		waits := t.notReady(task.spec) != ""
+		for _, p := range task.at {
+			switch {
+			case p == nil || p.going || t.isVictim(p):
+				if !waits {
+					coming++
+				}
+			case p.finished() || !t.isMember(p):
+				coming++
+				outside++
+			default:
+				coming++
+			}
+		}
+	}
+	for _, c := range t.plan.Create {
+		if c.Native == "" {
+			outside++
+		}
+	}
+	return max(1, min(t.spec.MinAvailable, coming)-outside)
+}
+
+// isMember reports whether p belongs to the PodGroup of Kubernetes for this round. Pods from before a Job had one do not.
+func (t *turn) isMember(p *podView) bool {
+	g := p.pod.Spec.SchedulingGroup
+	return g != nil && g.PodGroupName != nil && *g.PodGroupName == NativeName(t.job)
+}

@@ -13,28 +13,18 @@ import (
 	"sync"
 	"time"
 
-	corev1 "k8s.io/api/core/v1"
 	"k8s.io/client-go/kubernetes"
-	"k8s.io/client-go/kubernetes/scheme"
 	typedcorev1 "k8s.io/client-go/kubernetes/typed/core/v1"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/record"
-	"k8s.io/utils/clock"
 
 	"github.com/drover-dev/drover/internal/config"
-	"github.com/drover-dev/drover/internal/controller"
+	"github.com/drover-dev/drover/internal/controller/informers"
 	"github.com/drover-dev/drover/internal/kubeclient/eventqueue"
 )
 
 // resync is how often the caches tell everything again. Nothing depends on it.
 const resync = 12 * time.Hour
-
-// eventsEach is how many events in a row an object may have, and eventsRefill how many more a second after that. It leaves
-// room for the end of a wide Job to be told after its many pods.
-const (
-	eventsEach   = 25
-	eventsRefill = 1. / 300
-)
 
 // part is something that runs.
 type part interface {
@@ -44,7 +34,7 @@ type part interface {
 
 // Controllers are the controllers of all kinds, on one set of caches.
 type Controllers struct {
-	kinds  *controller.KubeCaches
+	kinds  *informers.KubeCaches
 	events record.EventBroadcaster
 	sink   record.EventSink
 	queue  *eventqueue.Sink // nil: events do not wait
@@ -65,8 +55,8 @@ func NewControllers(cfg config.Controllers, rc *rest.Config, log *slog.Logger) (
 		return nil, fmt.Errorf("connecting the controllers: %w", err)
 	}
 	c := &Controllers{
-		kinds:  controller.NewKubeCaches(client, resync, cfg.Namespaces),
-		events: record.NewBroadcaster(record.WithCorrelatorOptions(record.CorrelatorOptions{BurstSize: eventsEach, QPS: eventsRefill})),
+		kinds:  informers.NewKubeCaches(client, resync, cfg.Namespaces),
+		events: newBroadcaster(),
 		sink:   &typedcorev1.EventSinkImpl{Interface: client.CoreV1().Events("")},
 		parts:  map[string]part{},
 		ready:  make(chan struct{}),
@@ -76,30 +66,11 @@ func NewControllers(cfg config.Controllers, rc *rest.Config, log *slog.Logger) (
 		c.queue = eventqueue.New(c.sink, log)
 		c.sink = c.queue
 	}
-	startsFirst := controller.NewPrecedence(clock.RealClock{})
-	if cfg.Runs("job") {
-		jobs := controller.JobConfig{
-			Workers: cfg.JobWorkers, BatchPeriod: cfg.JobBatchPeriod, Groups: cfg.Groups, Precedence: startsFirst, OnlyMarked: cfg.Manage == config.ManageMarked,
-		}
-		recorder := c.events.NewRecorder(scheme.Scheme, corev1.EventSource{Component: "job-controller"})
-		p, err := controller.NewJobController(jobs, client, c.kinds, recorder, clock.RealClock{}, log.With("controller", "job"))
-		if err != nil {
-			return nil, err
-		}
-		c.add("job", p)
+	if err := c.addJob(cfg, client); err != nil {
+		return nil, err
 	}
-	// Where the cluster's own CronJob loop works, it cannot be told to spare one.
-	if cfg.Runs("cronjob") && cfg.Manage != config.ManageMarked {
-		crons := controller.CronJobConfig{Workers: cfg.CronJobWorkers, Local: time.Local, Precedence: startsFirst}
-		recorder := c.events.NewRecorder(scheme.Scheme, corev1.EventSource{Component: "cronjob-controller"})
-		p, err := controller.NewCronJobController(crons, client, c.kinds, recorder, clock.RealClock{}, log.With("controller", "cronjob"))
-		if err != nil {
-			return nil, err
-		}
-		c.add("cronjob", p)
-	}
-	if cfg.Runs("cronjob") && cfg.Manage == config.ManageMarked {
-		log.Info("CronJobs are left to the cluster's own controller: it can be told to spare none, so they need --manage=all, and that one switched off")
+	if err := c.addCronJob(cfg, client); err != nil {
+		return nil, err
 	}
 	if err := c.newVolcano(cfg, client, rc); err != nil {
 		return nil, err

@@ -20,6 +20,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/cache"
+	"k8s.io/client-go/tools/record"
 	"k8s.io/utils/clock"
 	"k8s.io/utils/ptr"
 
@@ -29,7 +30,7 @@ import (
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/apis/volcano/scheduling"
 	"github.com/drover-dev/drover/internal/config"
-	"github.com/drover-dev/drover/internal/controller"
+	"github.com/drover-dev/drover/internal/controller/informers"
 	"github.com/drover-dev/drover/internal/kubeclient/volcano/client"
 )
 
@@ -52,7 +53,7 @@ func (c *Controllers) newVolcano(cfg config.Controllers, kube kubernetes.Interfa
 	if err != nil {
 		return err
 	}
-	caches, err := controller.NewVolcanoCaches(vc, cfg.Namespaces)
+	caches, err := informers.NewVolcanoCaches(vc, cfg.Namespaces)
 	if err != nil {
 		return err
 	}
@@ -70,51 +71,19 @@ func (c *Controllers) newVolcano(cfg config.Controllers, kube kubernetes.Interfa
 		installs = false // one does for all
 		return nil
 	}
-	if cfg.Runs("vcjob") {
-		jobs := controller.VCJobConfig{Workers: cfg.VCJobWorkers}
-		jobs.Options.Own, jobs.Options.Native = cfg.Gang == config.GangNone || native, native
-		p, err := controller.NewVCJobController(jobs, kube, vc, c.kinds, caches, recorder, clock.RealClock{}, c.log.With("controller", "vcjob"))
-		if err := add("vcjob", kindsServed, p, err); err != nil {
-			return err
-		}
-	}
-	if (cfg.Gang == config.GangNone || native) && (cfg.Runs("vcjob") || cfg.Runs("podgroup")) { // who makes PodGroups, admits them
-		p, err := controller.NewGangController(native, vc, c.kinds, caches, recorder, clock.RealClock{}, c.log.With("controller", "gang"))
-		if err := add("gang", kindsServed, p, err); err != nil {
-			return err
-		}
-	}
-	if cfg.Runs("podgroup") {
-		plain := controller.PlainPodConfig{Own: cfg.Gang == config.GangNone || native}
-		p, err := controller.NewPlainPodController(plain, kube, vc, c.kinds, caches, clock.RealClock{}, c.log.With("controller", "podgroup"))
-		if err := add("podgroup", kindsServed, p, err); err != nil {
-			return err
-		}
-	}
-	if cfg.Runs("queue") {
-		kinds := c.kinds
-		if cfg.Gang != config.GangNone && !native {
-			kinds = nil // its scheduler says what queues have
-		}
-		p, err := controller.NewQueueController(vc, kinds, caches, recorder, clock.RealClock{}, c.log.With("controller", "queue"))
-		if err := add("queue", kindsServed, p, err); err != nil {
-			return err
-		}
-	}
-	if cfg.Runs("jobflow") {
-		p, err := controller.NewJobFlowController(controller.JobFlowConfig{}, vc, c.kinds, caches, recorder, clock.RealClock{}, c.log.With("controller", "jobflow"))
-		if err := add("jobflow", flowsServed, p, err); err != nil {
-			return err
-		}
-	}
-	if cfg.Runs("cronvcjob") {
-		crons := controller.CronJobConfig{Workers: cfg.CronJobWorkers, Local: time.Local}
-		p, err := controller.NewVCCronJobController(crons, vc, caches, recorder, clock.RealClock{}, c.log.With("controller", "cronvcjob"))
-		if err := add("cronvcjob", cronsServed, p, err); err != nil {
-			return err
-		}
-	}
-	return nil
+	d := volcanoDeps{kube: kube, vc: vc, caches: caches, recorder: recorder, native: native, add: add}
+	return errors.Join(c.addVCJob(cfg, d), c.addGang(cfg, d), c.addJobFlow(cfg, d), c.addVCCronJob(cfg, d))
+}
+
+// volcanoDeps is what the Volcano controllers share.
+type volcanoDeps struct {
+	kube     kubernetes.Interface
+	vc       *client.Client
+	caches   *informers.VolcanoCaches
+	recorder record.EventRecorder
+	native   bool // --gang=native
+	// add registers a controller that starts once its CRDs are served, unless err is set.
+	add func(name string, kinds kindsCheck, p part, err error) error
 }
 
 // VolcanoServed is closed once Volcano's kinds can be worked with; nil if their controller is not among these.
@@ -365,10 +334,8 @@ func NewAdmission(cfg config.Admission, rc *rest.Config, log *slog.Logger) (*Adm
 	}
 	log = log.With("part", "admission")
 	a := &Admission{queues: client.NewInformer(vc.Queues(), &scheduling.Queue{}, resync, cache.Indexers{})}
-	hooks := slices.Concat(admission.VCJobs(a.queueByName, kube, cfg.SchedulerName), admission.VolcanoQueues(allQueues(vc)), admission.PodGroups(a.queueByName),
-		admission.JobFlows(), admission.VCCronJobs())
 	a.server, err = admission.New(admission.Config{Listen: cfg.Listen, Service: cfg.Service, Secret: cfg.Secret, Name: cfg.Name, Namespaces: eachOnce(cfg.Namespaces), Policies: admission.Policies(cfg.SchedulerName)},
-		hooks, kube, clock.RealClock{}, log)
+		a.hooks(cfg, kube, vc), kube, clock.RealClock{}, log)
 	if err != nil {
 		return nil, err
 	}
@@ -386,39 +353,9 @@ func (w webhooks) Run(ctx context.Context) error {
 	defer informer.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	informer.Go(func() { controller.Follow(ctx, w.queues) })
+	informer.Go(func() { informers.Follow(ctx, w.queues) })
 	if !cache.WaitForCacheSync(ctx.Done(), w.queues.HasSynced) {
 		return nil
 	}
 	return w.server.Run(ctx)
-}
-
-// queueByName returns a queue, or nil, and how many others have it as their parent. One that the cache does not know may have been made a
-// moment before its first Job, by the same manifest for instance: the API server is asked.
-func (a *Admission) queueByName(ctx context.Context, name string) (q *scheduling.Queue, children int) {
-	for _, o := range a.queues.GetStore().List() {
-		switch other := o.(*scheduling.Queue); {
-		case other.Name == name:
-			q = other
-		case other.Spec.Parent == name:
-			children++
-		}
-	}
-	if q == nil && name != "" {
-		if live, err := a.vc.Queues().Get(ctx, name, metav1.GetOptions{}); err == nil {
-			q = live
-		}
-	}
-	return q, children
-}
-
-// allQueues returns how the queues are read as they are at the moment.
-func allQueues(vc *client.Client) admission.AllQueues {
-	return func(ctx context.Context) ([]scheduling.Queue, error) {
-		list, err := vc.Queues().List(ctx, metav1.ListOptions{})
-		if err != nil {
-			return nil, err
-		}
-		return list.Items, nil
-	}
 }

@@ -1,0 +1,4 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Package cronjob reconciles batch/v1 and Volcano CronJobs. The decisions are in core/cronjob.
+package cronjob

@@ -1,0 +1,109 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package reconcile
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"runtime/debug"
+	"slices"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/resourceversion"
+	"k8s.io/client-go/tools/cache"
+
+	"github.com/drover-dev/drover/internal/apis/volcano/scheduling"
+)
+
+// Work hands the keys of q to sync, one after the other, until q is shut down. A key whose sync fails is retried.
+func Work(ctx context.Context, q KeyQueue, sync func(ctx context.Context, key string) error, log *slog.Logger) {
+	for {
+		key, shutdown := q.Get()
+		if shutdown {
+			return
+		}
+		switch err := Safely(ctx, key, sync); {
+		case err == nil, ctx.Err() != nil:
+			q.Forget(key)
+		default:
+			q.AddRateLimited(key)
+			if errors.Is(err, ErrPanic) {
+				log.Error("Sync panicked", "key", key, "err", err)
+			} else {
+				log.Warn("Sync failed, to be tried again", "key", key, "err", err, "tries", q.NumRequeues(key))
+			}
+		}
+		q.Done(key)
+	}
+}
+
+var ErrPanic = errors.New("panic")
+
+// Safely calls sync and turns a panic into an error, so that one object cannot stop the controller.
+func Safely(ctx context.Context, key string, sync func(ctx context.Context, key string) error) (err error) {
+	defer func() {
+		if r := recover(); r != nil {
+			err = fmt.Errorf("%w: %v\n%s", ErrPanic, r, debug.Stack())
+		}
+	}()
+	return sync(ctx, key)
+}
+
+// KeyOf returns "namespace/name" of an object.
+func KeyOf(o interface {
+	GetNamespace() string
+	GetName() string
+},
+) string {
+	return o.GetNamespace() + "/" + o.GetName()
+}
+
+// HandlerOf returns the handler of one kind. A watch that was broken off may have missed that one object has gone and another has come by its
+// name, which client-go tells as an update: here it is told as what it was.
+func HandlerOf[T metav1.Object](added func(T), updated func(before, after T), deleted func(T)) cache.ResourceEventHandler {
+	return cache.ResourceEventHandlerFuncs{
+		AddFunc: func(o any) { added(o.(T)) },
+		UpdateFunc: func(old, now any) {
+			if before, after := old.(T), now.(T); before.GetUID() == after.GetUID() {
+				updated(before, after)
+			} else {
+				deleted(before)
+				added(after)
+			}
+		},
+		DeleteFunc: func(o any) { withLast(o, deleted) },
+	}
+}
+
+// SameVersion reports whether two states of an object are the same version of it.
+func SameVersion(a, b any) bool {
+	ma, errA := meta.Accessor(a)
+	mb, errB := meta.Accessor(b)
+	return errA == nil && errB == nil && ma.GetResourceVersion() == mb.GetResourceVersion()
+}
+
+// IsAsNew reports whether a is at least as new as b. Versions that cannot be compared are taken for newer.
+func IsAsNew(a, b metav1.Object) bool {
+	c, err := resourceversion.CompareResourceVersion(a.GetResourceVersion(), b.GetResourceVersion())
+	return err != nil || c >= 0
+}
+
+// SameConditions reports whether two lists of conditions say the same.
+func SameConditions(a, b []scheduling.PodGroupCondition) bool {
+	return slices.EqualFunc(a, b, func(a, b scheduling.PodGroupCondition) bool {
+		return a.Type == b.Type && a.Status == b.Status && a.Reason == b.Reason && a.Message == b.Message
+	})
+}
+
+// withLast calls f with the last known state of a deleted object.
+func withLast[T any](o any, f func(T)) {
+	if unknown, ok := o.(cache.DeletedFinalStateUnknown); ok {
+		o = unknown.Obj
+	}
+	if object, ok := o.(T); ok {
+		f(object)
+	}
+}

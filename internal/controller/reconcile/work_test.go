@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package reconcile
+
+import (
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+)
+
+// TestWhatWasReplacedWhileAWatchWasBrokenIsGone once left pods of a replaced Job behind for ever.
+func TestWhatWasReplacedWhileAWatchWasBrokenIsGone(t *testing.T) {
+	var told []string
+	say := func(what string) func(*corev1.Pod) {
+		return func(p *corev1.Pod) { told = append(told, what+" "+string(p.UID)) }
+	}
+	h := HandlerOf(say("added"), func(before, after *corev1.Pod) { told = append(told, "updated "+string(before.UID)) }, say("deleted"))
+	pod := func(id types.UID) *corev1.Pod { return &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "p", UID: id}} }
+	h.OnUpdate(pod("a"), pod("a"))
+	h.OnUpdate(pod("a"), pod("b"))
+	if diff := cmp.Diff([]string{"updated a", "deleted a", "added b"}, told); diff != "" {
+		t.Errorf("told (-want +got):\n%s", diff)
+	}
+}

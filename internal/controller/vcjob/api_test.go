@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package vcjob
+
+import (
+	"encoding/json"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	jsonpatch "gopkg.in/evanphx/json-patch.v4"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/drover-dev/drover/internal/apis/volcano/batch"
+)
+
+// An API server takes a patch that leads to an older version for a conflict, and one whose tests fail for an invalid request.
+func TestNamingClaimsInAJobThatHasChangedIsAConflict(t *testing.T) {
+	claim := &corev1.PersistentVolumeClaimSpec{AccessModes: []corev1.PersistentVolumeAccessMode{corev1.ReadWriteOnce}}
+	seen := &batch.Job{ObjectMeta: metav1.ObjectMeta{Name: "j", ResourceVersion: "7"}, Spec: batch.JobSpec{
+		MinAvailable: 1, Volumes: []batch.VolumeSpec{{MountPath: "/a", VolumeClaimName: "a"}, {MountPath: "/b", VolumeClaim: claim}},
+	}}
+	stored := seen.DeepCopy()
+	stored.ResourceVersion, stored.Spec.MinAvailable = "8", 2
+	named := seen.DeepCopy()
+	named.Spec.Volumes[1].VolumeClaimName = "b"
+
+	text, err := claimNames(named)
+	if err != nil {
+		t.Fatal(err)
+	}
+	patch, err := jsonpatch.DecodePatch(text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	before, err := json.Marshal(stored)
+	if err != nil {
+		t.Fatal(err)
+	}
+	after, err := patch.Apply(before)
+	if err != nil {
+		t.Fatalf("it cannot be applied, which is an invalid request: %v", err)
+	}
+	got, want := &batch.Job{}, stored.DeepCopy()
+	if err := json.Unmarshal(after, got); err != nil {
+		t.Fatal(err)
+	}
+	want.ResourceVersion, want.Spec.Volumes[1].VolumeClaimName = "7", "b"
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("patched (-want +got):\n%s", diff)
+	}
+}

@@ -34,7 +34,18 @@ import (
 type Config struct {
 	Name string
 	Dir  string // its own directory
+	// Hide lists absolute paths of host files and directories that appear empty in host-runtime pods.
 	Hide []string
+	// Runtime is the runtime of pods without a runtimeClassName: runtime.Host (the default) or runtime.OCI.
+	Runtime string
+	// RegistryMirrors are tried before an image's own registry.
+	RegistryMirrors []string
+	// ServiceCIDR is the API server's range of cluster IPs.
+	ServiceCIDR string
+	// MaxLogBytes caps the total size of container logs. 0 means a tenth of the file system, at most 10 GiB.
+	MaxLogBytes int64
+	// PIDLimit caps the processes and threads of each container. 0 means half of the machine's limit; negative means no limit.
+	PIDLimit int64
 	// Ephemeral ends all pods when the node stops, because nothing will take them on.
 	Ephemeral bool
 	// Bind is the address of its API for logs and exec; a free port is taken.

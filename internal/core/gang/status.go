@@ -134,6 +134,20 @@ const (
 	ReasonScheduled          = "Scheduled"
 )
 
+// Reasons of the Unschedulable condition that only Drover sets.
+const (
+	ReasonQuotaExceeded = "QuotaExceeded"
+	ReasonPreempted     = "Preempted"
+)
+
+// PreemptedByKey is the annotation that names the preemptor of a PodGroup, until the PodGroup is admitted again.
+const PreemptedByKey = "drover.dev/preempted-by"
+
+// IsPreempted reports whether g was preempted and has not been admitted again. g may be nil.
+func IsPreempted(g *scheduling.PodGroup) bool {
+	return g != nil && !IsAdmitted(g) && g.Annotations[PreemptedByKey] != ""
+}
+
 // Status returns how g fares. waits is why it is not admitted; "": it is, or is to be. A status that says the same as the present
 // one is equal to it.
 //

@@ -31,15 +31,14 @@ func (t *turn) newGroup() *scheduling.PodGroup {
 	if g.Annotations == nil {
 		g.Annotations = map[string]string{}
 	}
-	delete(g.Annotations, corev1.LastAppliedConfigAnnotation)
+	for _, key := range [...]string{corev1.LastAppliedConfigAnnotation, gang.GrantedKey, gang.PreemptedByKey} {
+		delete(g.Annotations, key)
+	}
 	g.Annotations[RoundKey] = itoa(t.status.Version)
 	if wanted := t.wanted(); wanted != "" {
 		g.Annotations[gang.WantedKey] = wanted
 	}
 	g.Status.Phase = scheduling.GroupPending
-	if t.o.QueueFree {
-		g.Status.Phase = scheduling.GroupInqueue
-	}
 	return g
 }
 

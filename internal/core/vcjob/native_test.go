@@ -153,11 +153,10 @@ func TestAJobSaysWhatItsPodGroupWaitsFor(t *testing.T) {
 		s    *scene
 		want string
 	}{
-		"for its queue":                    {newScene(batch.Pending, task("a", 1)).with(pending).with(unschedulable), "PodGroupPending: no room"},
-		"for its queue to be opened":       {newScene(batch.Pending, task("a", 1)).with(pending).with(unschedulable).with(closed), `QueueClosed: queue "default" is closed; no pod is made until it is opened`},
-		"for places":                       {newScene(batch.Pending, task("a", 1)).with(inqueue).with(unschedulable).pod("a", 0, corev1.PodPending), "Unschedulable: no room"},
-		"nothing, in a queue that closes":  {newScene(batch.Running, task("a", 1)).with(closed).pod("a", 0, corev1.PodRunning), ": "},
-		"nothing said, while it waits yet": {newScene(batch.Pending, task("a", 1)).with(pending), "PodGroupPending: the PodGroup is not admitted to the queue yet"},
+		"for its queue":                   {newScene(batch.Pending, task("a", 1)).with(pending).with(unschedulable), "PodGroupPending: no room"},
+		"for its queue to be opened":      {newScene(batch.Pending, task("a", 1)).with(pending).with(unschedulable).with(closed), `QueueClosed: queue "default" is closed; no pod is made until it is opened`},
+		"for places":                      {newScene(batch.Pending, task("a", 1)).with(inqueue).with(unschedulable).pod("a", 0, corev1.PodPending), "Unschedulable: no room"},
+		"nothing, in a queue that closes": {newScene(batch.Running, task("a", 1)).with(closed).pod("a", 0, corev1.PodRunning), ": "},
 	} {
 		t.Run(name, func(t *testing.T) {
 			status := tc.s.o.Job.Status
@@ -184,9 +183,5 @@ func TestAPodGroupSaysWhatAllPodsWant(t *testing.T) {
 		`"more":[{"pods":1,"resources":{"count/pods":"1","cpu":"1","pods":"1","requests.cpu":"1"}}]}`
 	if got := g.Annotations[gang.WantedKey]; got != want {
 		t.Errorf("wants %s, not %s", got, want)
-	}
-	s.o.QueueFree = true
-	if g := Decide(s.o).Group; g.Status.Phase != scheduling.GroupInqueue {
-		t.Errorf("in a queue without limits the phase is %s", g.Status.Phase)
 	}
 }

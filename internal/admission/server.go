@@ -72,6 +72,12 @@ type Webhook struct {
 	Condition string
 	// Mutates says that Answer may change the object.
 	Mutates bool
+	// FailOpen admits requests unchanged when the webhook cannot be reached.
+	FailOpen bool
+	// NamespaceSelector and ObjectSelector narrow the matching requests; nil matches all.
+	NamespaceSelector, ObjectSelector *metav1.LabelSelector
+	// FallbackFor names a Policy. If set, the webhook is registered only where that policy cannot be.
+	FallbackFor string
 	// Answer decides. An error means that the request is no such object.
 	Answer func(ctx context.Context, r *admissionv1.AdmissionRequest) (Answer, error)
 }

@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package config holds what users can set, with its defaults and its rules. It reads no flags and no files: the command line
-// fills it in, Validate says what is wrong with it, and package app builds the parts from it.
+// Package config holds the settings of the controllers and webhooks, with their defaults and validation.
+// The command line fills them in, and package app builds the components from them.
 package config
 
 import (
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -14,26 +15,26 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 )
 
-// Manage says which Jobs the controllers look after.
+// Manage selects the Jobs and CronJobs that the controllers reconcile.
 type Manage string
 
 const (
-	// ManageAll is every Job and CronJob: for standalone, and for clusters whose own loops are switched off.
+	// ManageAll selects every Job and CronJob. The built-in controllers must be disabled.
 	ManageAll Manage = "all"
-	// ManageMarked is only Jobs whose spec.managedBy is drover.dev/job-controller; every CronJob is left to the cluster.
+	// ManageMarked selects only objects that opted in, such as Jobs with spec.managedBy: drover.dev/job-controller.
 	ManageMarked Manage = "marked"
 )
 
 // Feature gates of Kubernetes.
 const (
-	GateWorkloadWithJob = "WorkloadWithJob" // that Controllers.Groups stands for
-	GateGenericWorkload = "GenericWorkload" // without which there is no GangNative
+	GateWorkloadWithJob = "WorkloadWithJob" // sets Controllers.Groups
+	GateGenericWorkload = "GenericWorkload" // required by GangNative
 )
 
-// WebhooksName is the name of the webhook configurations for Volcano's kinds.
-const WebhooksName = "drover-volcano"
+// DefaultGangOvercommit is the default of Controllers.GangOvercommit.
+const DefaultGangOvercommit = 1.2
 
-// SetGates takes from gates what concerns the controllers. It fails on a name that does not.
+// SetGates applies feature gates. It fails on a gate that does not affect the controllers.
 func (c *Controllers) SetGates(gates map[string]bool) error {
 	for name, on := range gates {
 		if name != GateWorkloadWithJob {
@@ -47,30 +48,34 @@ func (c *Controllers) SetGates(gates map[string]bool) error {
 // ControllerNames are the controllers that can be switched on and off, in the order in which they start.
 var ControllerNames = []string{"job", "cronjob", "vcjob", "queue", "podgroup", "jobflow", "cronvcjob"}
 
-// volcanoNames are those of them that work with Volcano's kinds, whose objects no mark tells apart.
+// volcanoNames are the controllers of Volcano resources, which have no opt-in marker.
 var volcanoNames = []string{"vcjob", "queue", "podgroup", "jobflow", "cronvcjob"}
 
 // Controllers configures the controllers, wherever they run.
 type Controllers struct {
 	Manage Manage // default ManageAll
-	// Enabled lists controllers by name; "*" means all, "-name" takes one away. Default: all.
+	// Enabled lists controllers by name; "*" means all and "-name" disables one. Default: all.
 	Enabled []string
-	// Namespaces are those to work in; none: all. Kinds without a namespace are read, and queues written, wherever that is.
+	// Namespaces limits the controllers to these namespaces; empty means all. It does not apply to cluster-scoped resources.
 	Namespaces []string
-	// JobWorkers is how many Jobs are looked at at once; 0 means the controller's own default.
+	// JobWorkers is the number of Jobs to reconcile concurrently; 0 means the default.
 	JobWorkers int
-	// JobBatchPeriod is the shortest time between two status writes of one Job that tell of ended pods; 0 means the
-	// controller's own default.
+	// JobBatchPeriod is the minimum interval between counter-only status updates of a Job; 0 means the default.
 	JobBatchPeriod time.Duration
-	// CronJobWorkers is how many CronJobs are looked at at once; 0 means the controller's own default.
+	// CronJobWorkers is the number of CronJobs to reconcile concurrently; 0 means the default.
 	CronJobWorkers int
-	// Groups makes Workloads and PodGroups for Jobs, as the gate WorkloadWithJob of Kubernetes does.
+	// Groups creates Workloads and PodGroups for Jobs, like the WorkloadWithJob feature gate.
 	Groups bool
-	// VCJobWorkers is how many Jobs of Volcano are looked at at once; 0 means the controller's own default.
+	// VCJobWorkers is the number of Volcano Jobs to reconcile concurrently; 0 means the default.
 	VCJobWorkers int
-	// Gang says who admits the PodGroups of Volcano's Jobs; default GangVolcano.
+	// Gang selects the component that admits Volcano PodGroups; default GangVolcano.
 	Gang Gang
-	// InstallKinds makes the definitions of Volcano's kinds that are not there, and the queues root and default.
+	// GangOvercommit is the multiple of the cluster's capacity up to which gangs are admitted.
+	// nil means DefaultGangOvercommit, and 0 disables the capacity check.
+	GangOvercommit *float64
+	// SchedulerName selects the plain pods that get a PodGroup; "" means volcano.
+	SchedulerName string
+	// InstallKinds creates missing Volcano CRDs and the queues root and default.
 	InstallKinds bool
 	// EventsWait says that the API server holds events back in a rush, as a plane's does, so that many may have to wait here. Elsewhere
 	// they are written as client-go does it, which loses what it has no room for: a cluster of thousands of CronJobs has better uses for
@@ -80,50 +85,20 @@ type Controllers struct {
 	QPS float32
 }
 
-// Gang says who admits the PodGroups of Volcano's Jobs.
+// Gang selects the component that admits Volcano PodGroups.
 type Gang string
 
 const (
-	// GangVolcano leaves it to a scheduler of Volcano.
+	// GangVolcano leaves admission and scheduling to the Volcano scheduler.
 	GangVolcano Gang = "volcano"
-	// GangNative admits PodGroups to their queues, and has kube-scheduler place pods together that belong together, by its own
-	// PodGroups (scheduling.k8s.io/v1beta1, gate GenericWorkload).
+	// GangNative admits PodGroups to their queues and uses kube-scheduler's gang scheduling
+	// (scheduling.k8s.io/v1beta1, feature gate GenericWorkload).
 	GangNative Gang = "native"
-	// GangNone admits PodGroups as well, and pods are placed one by one.
+	// GangNone admits PodGroups to their queues; pods are scheduled individually.
 	GangNone Gang = "none"
 )
 
-// Admission configures the webhooks.
-type Admission struct {
-	Listen string // "host:port"; port 0 is a free one
-	// Service is "namespace/name" of the Service by which the API server reaches the webhooks; "": it reaches Listen.
-	Service string
-	// Secret is "namespace/name" of the Secret for key and certificates; "" means kube-system/drover-volcano-webhook.
-	Secret string
-	// Name is that of the webhook configurations; "" means WebhooksName.
-	Name string
-	// Namespaces are those whose objects the API server asks about; none: all.
-	Namespaces []string
-	// SchedulerName is for Jobs of Volcano that name none; "" means volcano.
-	SchedulerName string
-	// KindsComing says that the controllers of the same process install Volcano's kinds. Without it, webhooks for kinds that are
-	// not there keep nobody waiting.
-	KindsComing bool
-}
-
-// Validate reports every setting that makes no sense, by the name of its flag.
-func (a Admission) Validate() error {
-	var errs []error
-	for _, f := range [...]struct{ name, value string }{{"--webhook-service", a.Service}, {"--webhook-secret", a.Secret}} {
-		namespace, name, ok := strings.Cut(f.value, "/")
-		if f.value != "" && (!ok || len(validation.IsDNS1123Label(namespace)) > 0 || len(validation.IsDNS1123Subdomain(name)) > 0) {
-			errs = append(errs, fmt.Errorf("%s: %q is not of the form namespace/name", f.name, f.value))
-		}
-	}
-	return errors.Join(errs...)
-}
-
-// Validate reports every setting that makes no sense, by the name of its flag.
+// Validate reports every invalid setting by its flag name.
 func (c Controllers) Validate() error {
 	var errs []error
 	if c.Manage != "" && c.Manage != ManageAll && c.Manage != ManageMarked {
@@ -137,6 +112,9 @@ func (c Controllers) Validate() error {
 	errs = append(errs, validNamespaces(c.Namespaces)...)
 	if c.Gang != "" && c.Gang != GangVolcano && c.Gang != GangNative && c.Gang != GangNone {
 		errs = append(errs, fmt.Errorf("--gang: %q is not known; use %q, %q or %q", c.Gang, GangVolcano, GangNative, GangNone))
+	}
+	if f := c.GangOvercommit; f != nil && *f != 0 && (*f < 1 || math.IsNaN(*f) || math.IsInf(*f, 0)) {
+		errs = append(errs, fmt.Errorf("--gang-overcommit: %v is invalid; use a number of at least 1, or 0 to disable the capacity check", *f))
 	}
 	if c.VCJobWorkers < 0 {
 		errs = append(errs, fmt.Errorf("--concurrent-vcjob-syncs: %d is negative", c.VCJobWorkers))
@@ -159,7 +137,7 @@ func (c Controllers) Validate() error {
 func validNamespaces(names []string) (errs []error) {
 	for _, name := range names {
 		for _, problem := range validation.IsDNS1123Label(name) {
-			errs = append(errs, fmt.Errorf("--namespaces: %q is no name of a namespace: %s", name, problem))
+			errs = append(errs, fmt.Errorf("--namespaces: %q is not a valid namespace name: %s", name, problem))
 		}
 	}
 	return errs
@@ -175,7 +153,7 @@ func (c Controllers) Runs(name string) bool {
 		return false
 	}
 	if volcano && c.Manage == ManageMarked {
-		return slices.Contains(c.Enabled, name) // no mark tells them apart: only where somebody asks for it
+		return slices.Contains(c.Enabled, name) // these reconcile every object, so they must be named
 	}
 	return slices.Contains(c.Enabled, name) || slices.Contains(c.Enabled, "*")
 }

@@ -92,7 +92,7 @@ Exit codes: 0 asked to stop, 1 could not start or had to stop, 2 wrong usage.`,
 		},
 		SilenceUsage: true, SilenceErrors: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := errors.Join(o.Controllers.SetGates(gates), o.Controllers.Validate(), o.Admission.Validate(), o.Lease.Validate()); err != nil {
+			if err := errors.Join(o.Controllers.SetGates(gates), o.Controllers.Validate(), o.Admission.Validate("--webhook"), o.Lease.Validate()); err != nil {
 				return usageError{err}
 			}
 			if len(o.Controllers.Namespaces) == 0 && cmd.Flags().Changed("namespaces") {

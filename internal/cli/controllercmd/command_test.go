@@ -46,9 +46,9 @@ func TestNamespacesAreSelectedByAFlag(t *testing.T) {
 func TestAFlagThatMakesNoSenseIsWrongUsage(t *testing.T) {
 	cases := map[string]struct{ args, want string }{
 		"no namespace":                    {"--namespaces=", "--namespaces: names none"},
-		"no name":                         {"--namespaces=a,B_c", `--namespaces: "B_c" is no name of a namespace`},
-		"a pattern":                       {"--namespaces=a,*", `--namespaces: "*" is no name of a namespace`},
-		"a name with a tail":              {"--namespaces=a/b", `--namespaces: "a/b" is no name of a namespace`},
+		"no name":                         {"--namespaces=a,B_c", `--namespaces: "B_c" is not a valid namespace name`},
+		"a pattern":                       {"--namespaces=a,*", `--namespaces: "*" is not a valid namespace name`},
+		"a name with a tail":              {"--namespaces=a/b", `--namespaces: "a/b" is not a valid namespace name`},
 		"a Service without its namespace": {"--webhook-service=drover-webhook", `--webhook-service: "drover-webhook" is not of the form namespace/name`},
 		"a Secret without a name":         {"--webhook-secret=a/", `--webhook-secret: "a/" is not of the form namespace/name`},
 		"a leader that stops too late":    {"--leader-elect-renew-deadline=20s", "--leader-elect-lease-duration: 15s is not longer than --leader-elect-renew-deadline, 20s"},

@@ -36,15 +36,22 @@ type Target struct {
 	Kubeconfig string // of another cluster; "" for none
 	Context    string // in the kubeconfig; "" for its current one
 	Namespace  string // "" for the one of the context, else "default"
+	// KubectlRules finds the cluster as kubectl does, and never selects the standalone cluster.
+	KubectlRules bool
 }
 
 // AddFlags binds the choice to its flags.
 func (t *Target) AddFlags(flags *pflag.FlagSet) {
+	flags.StringVarP(&t.Namespace, "namespace", "n", t.Namespace, "namespace (default: the context's, else \"default\")")
+	if t.KubectlRules {
+		flags.StringVar(&t.Kubeconfig, "kubeconfig", t.Kubeconfig, "path to the kubeconfig file (default $KUBECONFIG, else ~/.kube/config)")
+		flags.StringVar(&t.Context, "context", t.Context, "kubeconfig context to use (default: the current context)")
+		return
+	}
 	flags.StringVar(&t.DataDir, "data-dir", t.DataDir,
 		"data directory of the standalone plane (default $"+DataDirEnv+", else /var/lib/drover for root, else $XDG_STATE_HOME/drover or ~/.local/state/drover)")
 	flags.StringVar(&t.Kubeconfig, "kubeconfig", t.Kubeconfig, "talk to the cluster of this kubeconfig instead of the standalone plane")
 	flags.StringVar(&t.Context, "context", t.Context, "talk to the cluster of this context, found by kubectl's rules, instead of the standalone plane")
-	flags.StringVarP(&t.Namespace, "namespace", "n", t.Namespace, "namespace (default: the context's, else \"default\")")
 }
 
 // Flags returns the flags that make the same choice, ready for a shell: "--data-dir /tmp/d -n batch", or "".
@@ -59,7 +66,7 @@ func (t *Target) Flags() string {
 }
 
 // IsPlane reports whether the choice is the standalone plane.
-func (t *Target) IsPlane() bool { return t.Kubeconfig == "" && t.Context == "" }
+func (t *Target) IsPlane() bool { return !t.KubectlRules && t.Kubeconfig == "" && t.Context == "" }
 
 // ErrTwoTargets says that the flags name both the standalone plane and another cluster.
 var ErrTwoTargets = errors.New("--data-dir means the standalone plane, --kubeconfig and --context another cluster: give one or the other")
@@ -97,6 +104,8 @@ func (t *Target) Resolve() (*Cluster, error) {
 	case t.Kubeconfig != "":
 		rules.ExplicitPath = t.Kubeconfig
 		cluster.Source = t.Kubeconfig
+	case t.Context == "":
+		cluster.Source = strings.Join(rules.GetLoadingPrecedence(), ", ")
 	default:
 		cluster.Source = fmt.Sprintf("context %q", t.Context)
 	}
@@ -111,7 +120,14 @@ func (t *Target) Resolve() (*Cluster, error) {
 	}
 	overrides := &clientcmd.ConfigOverrides{Context: clientcmdapi.Context{Namespace: t.Namespace}}
 	cluster.Loader = clientcmd.NewNonInteractiveClientConfig(*raw, t.Context, overrides, rules)
+	if t.KubectlRules { // this loader also falls back to in-cluster credentials
+		overrides.CurrentContext = t.Context
+		cluster.Loader = clientcmd.NewNonInteractiveDeferredLoadingClientConfig(rules, overrides)
+	}
 	cluster.Config, err = cluster.Loader.ClientConfig()
+	if t.KubectlRules && clientcmd.IsEmptyConfig(err) {
+		return nil, fmt.Errorf("no cluster is configured in %s: set $KUBECONFIG or pass --kubeconfig", cluster.Source)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("using the kubeconfig %s: %w", cluster.Source, err)
 	}

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"sync"
 
-	"github.com/drover-dev/drover/internal/node/process"
+	process "github.com/drover-dev/drover/internal/node/runtime/host"
 )
 
 // accounts are what this machine knows of its users and its shell. What was found is not looked up again: a burst of pods asks

@@ -20,7 +20,7 @@ import (
 	"github.com/drover-dev/drover/internal/node/hostfiles"
 	"github.com/drover-dev/drover/internal/node/image"
 	"github.com/drover-dev/drover/internal/node/logs"
-	"github.com/drover-dev/drover/internal/node/process"
+	process "github.com/drover-dev/drover/internal/node/runtime/host"
 	"github.com/drover-dev/drover/internal/node/volume"
 )
 

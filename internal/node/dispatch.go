@@ -12,7 +12,7 @@ import (
 
 	"github.com/drover-dev/drover/internal/node/hostfiles"
 	"github.com/drover-dev/drover/internal/node/podlife"
-	"github.com/drover-dev/drover/internal/node/process"
+	process "github.com/drover-dev/drover/internal/node/runtime/host"
 )
 
 // saw hands a new version of a pod to its worker, and makes one for a pod that is not finished.

@@ -26,7 +26,7 @@ import (
 	"k8s.io/client-go/kubernetes/fake"
 	ktesting "k8s.io/client-go/testing"
 
-	"github.com/drover-dev/drover/internal/node/process"
+	process "github.com/drover-dev/drover/internal/node/runtime/host"
 )
 
 // fakeRuntime runs nothing. What a container does is said by its arguments:

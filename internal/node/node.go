@@ -33,8 +33,8 @@ import (
 	"github.com/drover-dev/drover/internal/node/machine"
 	"github.com/drover-dev/drover/internal/node/objects"
 	"github.com/drover-dev/drover/internal/node/probe"
-	"github.com/drover-dev/drover/internal/node/process"
 	"github.com/drover-dev/drover/internal/node/retain"
+	process "github.com/drover-dev/drover/internal/node/runtime/host"
 	"github.com/drover-dev/drover/internal/node/volume"
 )
 

@@ -26,7 +26,7 @@ import (
 	"github.com/drover-dev/drover/internal/node/image"
 	"github.com/drover-dev/drover/internal/node/kubeletapi"
 	"github.com/drover-dev/drover/internal/node/memory"
-	"github.com/drover-dev/drover/internal/node/process"
+	process "github.com/drover-dev/drover/internal/node/runtime/host"
 )
 
 // realNode is a node with real processes, on an API server in memory.

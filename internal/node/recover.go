@@ -19,7 +19,7 @@ import (
 
 	"github.com/drover-dev/drover/internal/node/logs"
 	"github.com/drover-dev/drover/internal/node/podlife"
-	"github.com/drover-dev/drover/internal/node/process"
+	process "github.com/drover-dev/drover/internal/node/runtime/host"
 )
 
 // findContainers notes what the runtime has of an earlier run, for the workers of the pods it belongs to.

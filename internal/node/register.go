@@ -22,7 +22,7 @@ import (
 	"k8s.io/component-helpers/nodedeclaredfeatures/features/restartallcontainers"
 
 	"github.com/drover-dev/drover/internal/node/machine"
-	"github.com/drover-dev/drover/internal/node/process"
+	process "github.com/drover-dev/drover/internal/node/runtime/host"
 )
 
 // annotationLimitations on the node object says in sentences what this machine does not let pods have.

@@ -6,7 +6,7 @@ import (
 	"context"
 	"syscall"
 
-	"github.com/drover-dev/drover/internal/node/process"
+	process "github.com/drover-dev/drover/internal/node/runtime/host"
 )
 
 // Runtime runs containers; *process.Runtime is one. It must be safe for concurrent use.

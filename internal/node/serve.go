@@ -24,7 +24,7 @@ import (
 	"github.com/drover-dev/drover/internal/node/kubeletapi"
 	"github.com/drover-dev/drover/internal/node/logs"
 	"github.com/drover-dev/drover/internal/node/podlife"
-	"github.com/drover-dev/drover/internal/node/process"
+	process "github.com/drover-dev/drover/internal/node/runtime/host"
 )
 
 const (

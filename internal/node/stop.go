@@ -17,8 +17,8 @@ import (
 	"github.com/drover-dev/drover/internal/core/job"
 	"github.com/drover-dev/drover/internal/node/logs"
 	"github.com/drover-dev/drover/internal/node/podlife"
-	"github.com/drover-dev/drover/internal/node/process"
 	"github.com/drover-dev/drover/internal/node/retain"
+	process "github.com/drover-dev/drover/internal/node/runtime/host"
 )
 
 const (

@@ -26,8 +26,8 @@ import (
 	"github.com/drover-dev/drover/internal/node"
 	"github.com/drover-dev/drover/internal/node/image"
 	"github.com/drover-dev/drover/internal/node/memory"
-	"github.com/drover-dev/drover/internal/node/process"
 	"github.com/drover-dev/drover/internal/node/provision"
+	process "github.com/drover-dev/drover/internal/node/runtime/host"
 )
 
 // Config says where the node of a standalone plane keeps things and whom it talks to.

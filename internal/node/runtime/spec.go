@@ -48,6 +48,9 @@ type Spec struct {
 	LogPath     string `json:"logPath"`
 	LogMaxBytes int64  `json:"logMaxBytes,omitempty"`
 	LogMaxFiles int    `json:"logMaxFiles,omitempty"`
+	// LogMinFree is the number of bytes that the log leaves free on its file system. It is checked after every 256 KiB of log. While
+	// less is free, output is dropped and counted in Exit.LogLost.
+	LogMinFree int64 `json:"logMinFree,omitempty"`
 
 	Stdin bool `json:"stdin,omitempty"` // keep a pipe open on standard input; otherwise it is /dev/null
 	TTY   bool `json:"tty,omitempty"`   // all three streams are one terminal
@@ -63,6 +66,8 @@ type Spec struct {
 
 	// Layers are the image's unpacked layers in overlay format, base layer first.
 	Layers []string `json:"layers,omitempty"`
+	// ImageLock is a file that stays locked while the container runs, which protects its image from removal.
+	ImageLock string `json:"imageLock,omitempty"`
 	// Sandbox is what the container shares with the other containers of its pod.
 	Sandbox Sandbox `json:"sandbox,omitzero"`
 	// Seccomp is "" for no filter, SeccompDefault, or the absolute path of a JSON profile.
@@ -76,7 +81,6 @@ const SeccompDefault = "RuntimeDefault"
 type Sandbox struct {
 	ID       string            `json:"id"`                 // the pod's UID
 	NetNS    string            `json:"netNS,omitempty"`    // path of the network namespace to join; "" means the host's
-	UserNS   string            `json:"userNS,omitempty"`   // path of the user namespace that owns NetNS; "" means this process's
 	SharePID bool              `json:"sharePID,omitempty"` // shareProcessNamespace
 	Sysctls  map[string]string `json:"sysctls,omitempty"`  // namespaced sysctls, with dots in their names
 }

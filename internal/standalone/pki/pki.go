@@ -11,32 +11,27 @@
 package pki
 
 import (
-	"crypto"
 	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/pem"
 	"errors"
 	"fmt"
-	"math/big"
 	"net"
 	"os"
 	"path/filepath"
 	"slices"
 	"time"
 
+	certutil "k8s.io/client-go/util/cert"
+	"k8s.io/client-go/util/keyutil"
+
 	"github.com/drover-dev/drover/internal/atomicfile"
+	"github.com/drover-dev/drover/internal/certs"
 )
 
 const (
-	authorityLife = 10 * 365 * 24 * time.Hour
-	leafLife      = 365 * 24 * time.Hour
+	leafLife = 365 * 24 * time.Hour
 	// renewBefore is how long before its end a certificate is replaced.
 	renewBefore = 30 * 24 * time.Hour
-	// backdate keeps certificates valid when a clock is set back a little.
-	backdate = time.Hour
 )
 
 const (
@@ -122,8 +117,7 @@ type leaf struct {
 type ensurer struct {
 	dir     string
 	now     time.Time
-	ca      *x509.Certificate
-	caKey   crypto.Signer
+	ca      certs.KeyPair
 	fresh   bool // the authority is new, and so must everything be
 	changes []string
 }
@@ -136,7 +130,7 @@ func (e *ensurer) authority() error {
 	cert, key, err := load(CAPath(e.dir), filepath.Join(e.dir, caKeyFile))
 	switch {
 	case err == nil && e.now.Add(renewBefore).Before(cert.NotAfter) && cert.IsCA:
-		e.ca, e.caKey = cert, key
+		e.ca = certs.KeyPair{Cert: cert, Key: key}
 		return nil
 	case err == nil:
 		e.note("the certificate authority expires on %s: made a new one", cert.NotAfter.Format(time.DateOnly))
@@ -146,22 +140,10 @@ func (e *ensurer) authority() error {
 		return err
 	}
 	e.fresh = true
-	template := e.template("drover", nil, authorityLife)
-	template.IsCA, template.BasicConstraintsValid = true, true
-	template.KeyUsage = x509.KeyUsageCertSign | x509.KeyUsageDigitalSignature
-	signer, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		return fmt.Errorf("making the authority's key: %w", err)
+	if e.ca, err = certs.NewCA("drover", e.now); err != nil {
+		return err
 	}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, signer.Public(), signer)
-	if err != nil {
-		return fmt.Errorf("making the certificate authority: %w", err)
-	}
-	if e.ca, err = x509.ParseCertificate(der); err != nil {
-		return fmt.Errorf("making the certificate authority: %w", err)
-	}
-	e.caKey = signer
-	return e.write(caFile, caKeyFile, der, signer)
+	return e.write(caFile, caKeyFile, e.ca)
 }
 
 func (e *ensurer) leaf(l leaf) error {
@@ -177,26 +159,16 @@ func (e *ensurer) leaf(l leaf) error {
 			e.note("renewed the certificate %q: %s", l.pair, why)
 		}
 	}
-	template := e.template(l.name, l.groups, leafLife)
-	template.KeyUsage = x509.KeyUsageDigitalSignature
+	cfg := certutil.Config{CommonName: l.name, Organization: l.groups, Usages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}
 	if l.at != nil {
-		template.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
-		template.DNSNames, template.IPAddresses = l.at.Names, l.at.IPs
-	} else {
-		template.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
+		cfg.Usages = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
+		cfg.AltNames = certutil.AltNames{DNSNames: l.at.Names, IPs: l.at.IPs}
 	}
-	if template.NotAfter.After(e.ca.NotAfter) {
-		template.NotAfter = e.ca.NotAfter
-	}
-	signer, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	pair, err := e.ca.Issue(cfg, e.now, leafLife)
 	if err != nil {
-		return fmt.Errorf("making the key %q: %w", l.pair, err)
+		return err
 	}
-	der, err := x509.CreateCertificate(rand.Reader, template, e.ca, signer.Public(), e.caKey)
-	if err != nil {
-		return fmt.Errorf("signing the certificate %q: %w", l.pair, err)
-	}
-	return e.write(string(l.pair)+".crt", string(l.pair)+".key", der, signer)
+	return e.write(string(l.pair)+".crt", string(l.pair)+".key", pair)
 }
 
 // unfit says why the certificate of l cannot stay, or "". The error is os.ErrNotExist if there is none.
@@ -207,7 +179,7 @@ func (e *ensurer) unfit(l leaf) (string, error) {
 		return err.Error(), nil
 	case err != nil:
 		return "", err
-	case !signedBy(cert, e.ca):
+	case !signedBy(cert, e.ca.Cert):
 		return "another authority has signed it", nil
 	case !e.now.Add(renewBefore).Before(cert.NotAfter):
 		return "it expires on " + cert.NotAfter.Format(time.DateOnly), nil
@@ -240,19 +212,6 @@ func covers(cert *x509.Certificate, at Addresses) bool {
 	return true
 }
 
-func (e *ensurer) template(name string, groups []string, life time.Duration) *x509.Certificate {
-	serial, err := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 127))
-	if err != nil {
-		panic(err) // crypto/rand does not fail on any system that runs this
-	}
-	return &x509.Certificate{
-		SerialNumber: serial,
-		Subject:      pkix.Name{CommonName: name, Organization: groups},
-		NotBefore:    e.now.Add(-backdate),
-		NotAfter:     e.now.Add(life),
-	}
-}
-
 // serviceAccount keeps the key that signs service account tokens. It never expires: a new key ends every token.
 func (e *ensurer) serviceAccount() error {
 	path := ServiceAccountPath(e.dir)
@@ -266,29 +225,23 @@ func (e *ensurer) serviceAccount() error {
 	case !errors.Is(err, os.ErrNotExist):
 		return err
 	}
-	signer, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	key, err := keyutil.MakeEllipticPrivateKeyPEM()
 	if err != nil {
 		return fmt.Errorf("making the key of service account tokens: %w", err)
 	}
-	return e.writeKey(serviceAccountFile, signer)
+	return atomicfile.Write(path, key, 0o600)
 }
 
 // write stores a pair, key first: a crash between the two leaves a certificate that does not fit its key, which load tells.
-func (e *ensurer) write(certFile, keyFile string, der []byte, key *ecdsa.PrivateKey) error {
-	if err := e.writeKey(keyFile, key); err != nil {
+func (e *ensurer) write(certFile, keyFile string, pair certs.KeyPair) error {
+	certPEM, keyPEM, err := pair.PEM()
+	if err != nil {
+		return fmt.Errorf("encoding %s: %w", certFile, err)
+	}
+	if err := atomicfile.Write(filepath.Join(e.dir, keyFile), keyPEM, 0o600); err != nil {
 		return err
 	}
-	data := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
-	return atomicfile.Write(filepath.Join(e.dir, certFile), data, 0o600)
-}
-
-func (e *ensurer) writeKey(file string, key *ecdsa.PrivateKey) error {
-	// The older form, because that is what Kubernetes' reader of service account keys takes for elliptic curves.
-	der, err := x509.MarshalECPrivateKey(key)
-	if err != nil {
-		return fmt.Errorf("encoding the key %s: %w", file, err)
-	}
-	return atomicfile.Write(filepath.Join(e.dir, file), pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: der}), 0o600)
+	return atomicfile.Write(filepath.Join(e.dir, certFile), certPEM, 0o600)
 }
 
 // damage is what is wrong with the content of a file. Anything else that goes wrong, such as a file that may not be read, is
@@ -306,14 +259,11 @@ func load(certPath, keyPath string) (*x509.Certificate, *ecdsa.PrivateKey, error
 	if err != nil {
 		return nil, nil, fmt.Errorf("reading a certificate: %w", err)
 	}
-	block, _ := pem.Decode(data)
-	if block == nil || block.Type != "CERTIFICATE" {
-		return nil, nil, damaged("%s holds no certificate", certPath)
-	}
-	cert, err := x509.ParseCertificate(block.Bytes)
+	chain, err := certutil.ParseCertsPEM(data)
 	if err != nil {
 		return nil, nil, damaged("%s holds no certificate: %v", certPath, err)
 	}
+	cert := chain[0]
 	key, err := loadKey(keyPath)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
@@ -331,13 +281,13 @@ func loadKey(path string) (*ecdsa.PrivateKey, error) {
 	if err != nil {
 		return nil, fmt.Errorf("reading a key: %w", err)
 	}
-	block, _ := pem.Decode(data)
-	if block == nil {
-		return nil, damaged("%s holds no key", path)
-	}
-	key, err := x509.ParseECPrivateKey(block.Bytes)
+	parsed, err := keyutil.ParsePrivateKeyPEM(data)
 	if err != nil {
 		return nil, damaged("%s holds no key: %v", path, err)
+	}
+	key, ok := parsed.(*ecdsa.PrivateKey)
+	if !ok {
+		return nil, damaged("%s holds no ECDSA key", path)
 	}
 	return key, nil
 }

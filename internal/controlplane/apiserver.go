@@ -99,7 +99,6 @@ func serverOptions(c *Config) (*options.ServerRunOptions, error) {
 	o.ServiceAccountSigningKeyFile = c.Certs.ServiceAccount
 	o.Authorization.Modes = []string{modes.ModeRBAC}
 	o.Admission.GenericAdmission.DisablePlugins = offPlugins
-	inprocess.ForgetFields(o.Admission.GenericAdmission)
 
 	o.KubeletConfig.TLSClientConfig.CAFile = c.Certs.CA
 	o.KubeletConfig.TLSClientConfig.CertFile = c.Certs.KubeletClient

@@ -18,7 +18,6 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3rpc"
 	"go.etcd.io/etcd/server/v3/proxy/grpcproxy/adapter"
 	"google.golang.org/grpc"
-	"k8s.io/apiextensions-apiserver/pkg/apis/apiextensions"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	genericfeatures "k8s.io/apiserver/pkg/features"
@@ -143,9 +142,6 @@ func (l *localStore) raw(config *storagebackend.ConfigForResource, prefix string
 		return nil, nil, l.err
 	}
 	codec := config.Codec
-	if config.GroupResource == apiextensions.Resource("customresourcedefinitions") {
-		codec = promptKinds{codec}
-	}
 	client := l.client()
 	transformer := config.Transformer
 	if transformer == nil {

@@ -3,7 +3,6 @@
 package standalone
 
 import (
-	"bufio"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-dev/drover/internal/atomicfile"
@@ -374,25 +374,13 @@ func mountsBelow(dir string) ([]string, error) {
 	if dir, err = filepath.Abs(dir); err != nil {
 		return nil, err
 	}
-	file, err := os.Open("/proc/self/mountinfo")
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = file.Close() }() // only read
+	mounts, err := mountinfo.GetMounts(mountinfo.PrefixFilter(dir))
 	var found []string
-	lines := bufio.NewScanner(file)
-	for lines.Scan() {
-		// ID, parent, device, root, mount point, ...; a space in the path is \040.
-		fields := strings.Fields(lines.Text())
-		if len(fields) < 5 {
-			continue
-		}
-		if at := unescape.Replace(fields[4]); strings.HasPrefix(at, dir+"/") {
-			found = append(found, at)
+	for _, m := range mounts {
+		if m.Mountpoint != dir {
+			found = append(found, m.Mountpoint)
 		}
 	}
 	slices.Sort(found)
-	return found, lines.Err()
+	return found, err
 }
-
-var unescape = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)

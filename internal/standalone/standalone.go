@@ -13,17 +13,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"os"
 	"time"
 
+	"gopkg.in/natefinch/lumberjack.v2"
 	"k8s.io/client-go/rest"
 	"k8s.io/utils/clock"
 
 	"github.com/drover-dev/drover/internal/node/image"
-	"github.com/drover-dev/drover/internal/standalone/logfile"
-	"github.com/drover-dev/drover/internal/standalone/pace"
 	"github.com/drover-dev/drover/internal/standalone/pki"
 )
 
@@ -33,7 +33,7 @@ const (
 	// planeShare is what of it is kept for the control plane, which stops last.
 	planeShare = 4 * time.Second
 
-	logBytes = 16 << 20
+	logMiB   = 16
 	logFiles = 3
 )
 
@@ -212,18 +212,11 @@ func (r *run) run(ctx context.Context, parts Parts) (err error) {
 	for _, note := range r.dir.notes {
 		r.progress.Warn(note)
 	}
-	log, err := logfile.Open(r.dir.Log(), logBytes, logFiles)
-	if err != nil {
-		return explain(r.config.Dir, err)
-	}
+	log := &lumberjack.Logger{Filename: r.dir.Log(), MaxSize: logMiB, MaxBackups: logFiles}
 	defer func() { _ = log.Close() }() // last of all; nothing is buffered
 	if err := r.prepare(ctx, log); err != nil {
 		return err
 	}
-
-	pacing, stopPacing := context.WithCancel(ctx)
-	defer stopPacing()
-	go pace.Run(pacing)
 
 	err = r.supervise(ctx, parts)
 	if !r.config.Ephemeral {
@@ -247,7 +240,7 @@ func (r *run) noteState() {
 }
 
 // prepare does all that can go wrong before anything runs.
-func (r *run) prepare(ctx context.Context, log *logfile.Writer) error {
+func (r *run) prepare(ctx context.Context, log io.Writer) error {
 	last, err := readState(r.config.Dir)
 	if err != nil {
 		r.progress.Warn(fmt.Sprintf("what the last run has noted is lost: %v", err))

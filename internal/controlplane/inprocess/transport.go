@@ -33,8 +33,6 @@ type Transport struct {
 	Handler http.Handler
 	// User is who sends them, see User; nil: they have to say so themselves, like those from outside.
 	User user.Info
-	// Yield holds events back in a rush; nil: they go through like everything else.
-	Yield *Yield
 }
 
 // remoteAddr is where requests seem to come from.
@@ -42,7 +40,6 @@ const remoteAddr = "127.0.0.1:0"
 
 // RoundTrip implements http.RoundTripper. The server's side ends when the request's context does, or when the body of the answer is closed.
 func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
-	end := t.Yield.pass(req)
 	// What the client's context carries is not for the server.
 	ctx := context.Background()
 	if t.User != nil {
@@ -55,7 +52,6 @@ func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
 		w.body.close(context.Cause(req.Context()))
 	})
 	go t.serve(w, serverRequest(ctx, req), func() {
-		end()
 		forget()
 		cancel()
 	})

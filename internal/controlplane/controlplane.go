@@ -110,6 +110,9 @@ func (p *Plane) Run(ctx context.Context) error {
 
 // run is Run without a limit. failed gets the error of a component before anything is stopped because of it.
 func (p *Plane) run(ctx context.Context, failed chan<- error) error {
+	if err := prepareStore(&p.config); err != nil {
+		return storeError(p.config.EtcdDir, err)
+	}
 	// The store starts while the API server is built: both take about as long, one on the disk, one on the processor.
 	// Neither can be stopped half way, so the end of ctx is looked at afterwards. On a machine that is too busy to build the
 	// server soon after that, it is left to the end of the process: nothing has asked it for anything yet.
@@ -118,7 +121,7 @@ func (p *Plane) run(ctx context.Context, failed chan<- error) error {
 	storeUp := make(chan error, 1)
 	go func() {
 		var err error
-		if store, err = startEtcd(&p.config, p.fail); err != nil {
+		if store, err = startEtcd(context.WithoutCancel(ctx), &p.config, p.fail); err != nil {
 			local.open(nil, err)
 		} else {
 			p.config.Step("etcd answers")
@@ -164,6 +167,11 @@ func (p *Plane) run(ctx context.Context, failed chan<- error) error {
 		return nil
 	}
 	p.server = server
+	ctx, cancel := context.WithCancel(ctx)
+	var maintenance sync.WaitGroup
+	defer maintenance.Wait()
+	defer cancel()
+	maintenance.Go(func() { maintainStore(ctx, &p.config, store.Server) })
 	return p.serve(ctx, failed)
 }
 

@@ -3,11 +3,11 @@
 package controlplane
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
 	"net/url"
-	"os"
 	"path/filepath"
 	"syscall"
 	"time"
@@ -20,8 +20,6 @@ import (
 )
 
 const (
-	// storeQuota is the size at which etcd turns read-only. It is etcd's own advice for the upper end.
-	storeQuota = 8 << 30
 	// walSegment is the size in which etcd allocates its log in advance. etcd's 64 MB, twice, is most of a small
 	// disk and of the time of a first start on file systems that have to write the zeros.
 	walSegment = 16 << 20
@@ -33,10 +31,7 @@ const (
 
 // startEtcd starts the store and returns once it has joined its cluster of one. fatal gets the error with which etcd gives
 // up later (a full disk, a damaged file); it must not block.
-func startEtcd(c *Config, fatal func(error)) (*embed.Etcd, error) {
-	if err := prepareStore(c); err != nil {
-		return nil, storeError(c.EtcdDir, err)
-	}
+func startEtcd(ctx context.Context, c *Config, fatal func(error)) (*embed.Etcd, error) {
 	socket, err := socketURL(c.EtcdSocket)
 	if err != nil {
 		return nil, err
@@ -55,8 +50,10 @@ func startEtcd(c *Config, fatal func(error)) (*embed.Etcd, error) {
 	// second. Once elected, a tick costs next to nothing.
 	cfg.TickMs, cfg.ElectionMs = 50, 250
 	cfg.UnsafeNoFsync = c.NoSync
-	cfg.QuotaBackendBytes = storeQuota
-	cfg.BootstrapDefragThresholdMegabytes = defragAbove
+	cfg.QuotaBackendBytes = storeQuota(c.EtcdDir)
+	if canDefragment(c.EtcdDir, fileSize(storeDatabase(c.EtcdDir))) {
+		cfg.BootstrapDefragThresholdMegabytes = defragAbove
+	}
 	// kube-apiserver compacts the store, so etcd does not.
 	cfg.AutoCompactionRetention = "0"
 	// SnapshotCatchUpEntries stays at its 5000 although nobody follows. What a start reads back is handed over as one batch, at most
@@ -73,7 +70,8 @@ func startEtcd(c *Config, fatal func(error)) (*embed.Etcd, error) {
 	}
 	select {
 	case <-e.Server.ReadyNotify():
-		if err := atomicfile.Write(storeComplete(c.EtcdDir), nil, 0o600); err != nil {
+		// The API server cannot start on a store that rejects writes.
+		if err := errors.Join(atomicfile.Write(storeComplete(c.EtcdDir), nil, 0o600), clearNoSpaceAlarm(ctx, c, e.Server)); err != nil {
 			e.Close()
 			return nil, storeError(c.EtcdDir, err)
 		}
@@ -82,29 +80,6 @@ func startEtcd(c *Config, fatal func(error)) (*embed.Etcd, error) {
 		e.Close()
 		return nil, storeError(c.EtcdDir, err)
 	}
-}
-
-// storeData is where etcd has its files.
-func storeData(dir string) string { return filepath.Join(dir, "data") }
-
-// storeComplete is a file that is there once the store has been ready for the first time.
-func storeComplete(dir string) string { return filepath.Join(dir, "complete") }
-
-// prepareStore makes the directory of the store, and empties one that was never ready. If etcd is killed after it has made
-// its log and before it has written in there that it is a member of its cluster, it waits for ever to become one. Nothing
-// can be lost: the API server writes only to a store that is ready.
-func prepareStore(c *Config) error {
-	if _, err := os.Stat(storeComplete(c.EtcdDir)); !errors.Is(err, os.ErrNotExist) {
-		return err
-	}
-	if _, err := os.Stat(storeData(c.EtcdDir)); err == nil {
-		c.Log.Warn("Making the store anew, because its first start was cut off", "dir", c.EtcdDir)
-		c.Step("the store is made anew: its first start was cut off")
-		if err := os.RemoveAll(storeData(c.EtcdDir)); err != nil {
-			return err
-		}
-	}
-	return os.MkdirAll(storeData(c.EtcdDir), 0o700)
 }
 
 // waitListening waits until somebody can connect to the store, which is long before it answers. A client that comes too

@@ -147,6 +147,7 @@ func openTemporary(nodeName string) (*openDir, error) {
 
 // take locks and completes the directory d, which exists.
 func take(d Dir, ephemeral bool, nodeName string, made bool) (_ *openDir, err error) {
+	releaseReserve(d)
 	if err := probe(d); err != nil {
 		return nil, err
 	}
@@ -204,7 +205,7 @@ func check(d Dir, entries []string, ephemeral bool) error {
 	case errors.Is(err, os.ErrNotExist):
 		// New, or a first start was cut off before it had written anything of value.
 		for _, name := range entries {
-			if name != "lock" && name != "drover.json.new" && name != ".probe" {
+			if name != "lock" && name != "drover.json.new" && name != ".probe" && name != "lost+found" {
 				return &Error{
 					Doing: "using " + string(d), Err: fmt.Errorf("it holds %q and was not made by drover", name),
 					Try: []string{"another --data-dir: an empty directory, or one that does not exist"},
@@ -291,7 +292,15 @@ func full(d Dir, free uint64) error {
 	return &Error{
 		Doing: "writing to " + string(d),
 		Err:   fmt.Errorf("its disk is full: %d MiB are left, and a plane needs %d MiB to start", free>>20, minFree>>20),
-		Try:   []string{"making room", "another --data-dir"},
+		Try:   freeSpaceAdvice(d),
+	}
+}
+
+// freeSpaceAdvice names the files that can be removed without losing objects or volumes.
+func freeSpaceAdvice(d Dir) []string {
+	return []string{
+		"freeing disk space and running the command again; stored objects are intact",
+		"removing log files (*.log*) under " + d.Logs() + " and " + d.Node() + "; never remove anything under " + d.Etcd(),
 	}
 }
 

@@ -218,6 +218,8 @@ func (r *run) run(ctx context.Context, parts Parts) (err error) {
 		return err
 	}
 
+	r.fillReserve(lowSpace)
+	defer r.fillReserve(0) // takes the space that etcd frees when it stops
 	err = r.supervise(ctx, parts)
 	if !r.config.Ephemeral {
 		r.noteState()
@@ -226,7 +228,7 @@ func (r *run) run(ctx context.Context, parts Parts) (err error) {
 	if free, freeErr := freeBytes(r.config.Dir); err != nil && freeErr == nil && free < lowSpace {
 		return &Error{
 			Doing: "running the plane in " + string(r.config.Dir), Err: fmt.Errorf("its disk is full (%d MiB are left): %w", free>>20, err),
-			Try: []string{"making room, and then the same command again: what was stored is still there"},
+			Try: freeSpaceAdvice(r.config.Dir),
 		}
 	}
 	return err

@@ -158,6 +158,7 @@ func (r *run) watch(ctx context.Context, ended <-chan *running) error {
 		case <-ticks.C():
 		}
 		low = r.lookAtDisk(low)
+		r.fillReserve(lowSpace)
 		if r.config.Clock.Since(renewed) >= renewEvery {
 			renewed = r.config.Clock.Now()
 			r.renewWhileRunning()

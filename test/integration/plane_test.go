@@ -540,12 +540,9 @@ func TestDisksThatCannotBeWrittenTo(t *testing.T) {
 		if !strings.Contains(p.Output(), "its disk is full") || strings.Count(p.Output(), "no space left") != 1 {
 			t.Errorf("it does not say, once, that the disk is full:\n%s", p.Output())
 		}
-		// Room helps, and nothing that was stored is lost.
-		if err := os.Remove(filepath.Join(dir, "fill")); err != nil {
-			t.Fatal(err)
-		}
+		// The reserve lets the cluster start with no file removed, and no object is lost.
 		again := plane.Start(t, plane.Options{Dir: p.Dir, Durable: true})
-		if _, err := again.Client().CoreV1().ConfigMaps("default").Get(t.Context(), "c-0", metav1.GetOptions{}); err != nil {
+		if _, err := again.Client().CoreV1().ConfigMaps("default").Delete(t.Context(), "c-0", metav1.DeleteOptions{}); err != nil {
 			t.Error(err)
 		}
 	})

@@ -4,6 +4,7 @@
 package status
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -137,6 +138,8 @@ type Node struct {
 	CPU    string `json:"cpu"`
 	Memory string `json:"memory"`
 	Pods   string `json:"pods"`
+	// DiskPressure is the message of that node condition while it is true.
+	DiskPressure string `json:"diskPressure,omitempty"`
 }
 
 // Run prints the report. The error is an *Error for every code but ExitRunning.
@@ -258,6 +261,9 @@ func describeNode(node *corev1.Node) Node {
 		Memory: inUnits(node.Status.Capacity.Memory().Value()),
 	}
 	for _, condition := range node.Status.Conditions {
+		if condition.Type == corev1.NodeDiskPressure && condition.Status == corev1.ConditionTrue {
+			n.DiskPressure = cmp.Or(condition.Message, "the disk is nearly full")
+		}
 		if condition.Type == corev1.NodeReady {
 			n.Ready = condition.Status == corev1.ConditionTrue
 		}
@@ -321,6 +327,9 @@ func (r *Report) print(w io.Writer, now time.Time) error {
 				ready = "not ready"
 			}
 			row("node", "%s: %s, %s CPUs, %s, room for %s pods", node.Name, ready, node.CPU, node.Memory, node.Pods)
+			if node.DiskPressure != "" {
+				row("disk", "DiskPressure: %s", node.DiskPressure)
+			}
 		}
 		row("pods", "%s", counts(r.Cluster.Pods, "Running", "Pending", "Succeeded", "Failed", "Unknown"))
 		row("jobs", "%s", counts(r.Cluster.Jobs, "Active", "Suspended", "Complete", "Failed"))

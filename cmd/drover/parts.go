@@ -66,10 +66,12 @@ func node(_ context.Context, env *standalone.Env) (standalone.Part, error) {
 		return nil, err
 	}
 	return machine.New(machine.Config{
-		Name: env.NodeName, Dir: env.Dir.Node(), Hide: []string{string(env.Dir)}, Ephemeral: env.Ephemeral,
+		Name: env.NodeName, Dir: env.Dir.Node(), Hide: append([]string{string(env.Dir)}, env.Node.HidePaths...), Ephemeral: env.Ephemeral,
 		Bind: env.BindIP, APIServer: server.Host,
 		Cert: pki.Node.CertPath(keys), Key: pki.Node.KeyPath(keys), CA: pki.CAPath(keys),
 		Client: pki.KubeletClientName, Images: env.Images,
+		Runtime: env.Node.Runtime, RegistryMirrors: env.Node.RegistryMirrors, ServiceCIDR: standalone.ServiceCIDR,
+		MaxLogBytes: env.Node.MaxLogBytes, PIDLimit: env.Node.PIDLimit,
 	},
 		env.ClientConfig(controlplane.NodeUserPrefix+env.NodeName, controlplane.NodesGroup),
 		env.ClientConfig(controlplane.ProvisionerUser), env.Log)

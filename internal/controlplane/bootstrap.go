@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"golang.org/x/sync/errgroup"
+	nodev1 "k8s.io/api/node/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -50,10 +51,22 @@ var ownRoles = []rbacv1.ClusterRole{{
 		{APIGroups: []string{"storage.k8s.io"}, Resources: []string{"storageclasses"}, Verbs: []string{"get", "list", "watch", "create"}},
 		{APIGroups: []string{"", "events.k8s.io"}, Resources: []string{"events"}, Verbs: []string{"create", "patch", "update"}},
 	},
+}, {
+	// What the node needs beyond a kubelet's role: Pod Security labels, and kube-proxy's view of Services.
+	ObjectMeta: metav1.ObjectMeta{Name: "drover:node"},
+	Rules: []rbacv1.PolicyRule{
+		{APIGroups: []string{""}, Resources: []string{"namespaces"}, Verbs: []string{"get", "list", "watch"}},
+		{APIGroups: []string{"discovery.k8s.io"}, Resources: []string{"endpointslices"}, Verbs: []string{"get", "list", "watch"}},
+	},
 }}
 
 // ownBindings give our parts their roles.
 var ownBindings = []rbacv1.ClusterRoleBinding{
+	{
+		ObjectMeta: metav1.ObjectMeta{Name: "drover:node"},
+		RoleRef:    rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "ClusterRole", Name: "drover:node"},
+		Subjects:   []rbacv1.Subject{{APIGroup: rbacv1.GroupName, Kind: rbacv1.GroupKind, Name: NodesGroup}},
+	},
 	{
 		// Kubernetes leaves this role unbound, because its Node authorizer is finer. That one is not on here, so a node may
 		// see what belongs to other nodes; there is one.
@@ -131,6 +144,12 @@ func bootstrap(ctx context.Context, client kubernetes.Interface) error {
 		group.Go(func() error {
 			_, err := client.SchedulingV1().PriorityClasses().Create(ctx, class, metav1.CreateOptions{})
 			return unlessExists("priority class", class.Name, err)
+		})
+	}
+	for _, name := range []string{"host", "oci"} {
+		group.Go(func() error {
+			_, err := client.NodeV1().RuntimeClasses().Create(ctx, &nodev1.RuntimeClass{ObjectMeta: metav1.ObjectMeta{Name: name}, Handler: name}, metav1.CreateOptions{})
+			return unlessExists("RuntimeClass", name, err)
 		})
 	}
 	return group.Wait()

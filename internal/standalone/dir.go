@@ -14,8 +14,6 @@ import (
 
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
-
-	"github.com/drover-dev/drover/internal/atomicfile"
 )
 
 // formatVersion is the version of the layout below. A directory of another version is not touched.
@@ -99,6 +97,8 @@ type format struct {
 	Made bool `json:"made"`
 	// NodeName is the name of the node. It stays when the machine gets another host name, because pods refer to it.
 	NodeName string `json:"nodeName"`
+	// Runtime is the last --runtime that started successfully; "" means host.
+	Runtime string `json:"runtime,omitempty"`
 }
 
 // openDir is a data directory that belongs to this process.
@@ -319,11 +319,7 @@ func (o *openDir) complete(ephemeral bool, nodeName string, made bool) error {
 	known := err == nil
 	if errors.Is(err, os.ErrNotExist) {
 		f = format{Version: formatVersion, Ephemeral: ephemeral, Made: made, NodeName: nodeName}
-		data, jsonErr := json.MarshalIndent(f, "", "  ")
-		if jsonErr != nil {
-			return jsonErr
-		}
-		err = atomicfile.Write(o.Dir.format(), append(data, '\n'), 0o600)
+		err = writeJSON(o.Dir.format(), f)
 	}
 	if err != nil {
 		return err

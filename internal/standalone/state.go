@@ -37,12 +37,14 @@ type State struct {
 	Survivors int `json:"survivors,omitempty"`
 }
 
-func (o *openDir) writeState(s State) error {
-	data, err := json.MarshalIndent(s, "", "  ")
+func (o *openDir) writeState(s State) error { return writeJSON(o.state(), s) }
+
+func writeJSON(path string, value any) error {
+	data, err := json.MarshalIndent(value, "", "  ")
 	if err != nil {
 		return err
 	}
-	return atomicfile.Write(o.state(), append(data, '\n'), 0o600)
+	return atomicfile.Write(path, append(data, '\n'), 0o600)
 }
 
 // readState returns the zero State if there is none.

@@ -150,6 +150,7 @@ func (t *terminal) readyText(r standalone.Running) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "\nReady after %.1fs: Kubernetes answers on %s.\n\n", time.Since(t.started).Seconds(), r.Server)
 	fmt.Fprintf(&b, "  kubeconfig  %s\n  log         %s\n", r.Kubeconfig, r.Log)
+	fmt.Fprintf(&b, "  runtime     %s (%s)\n", r.Runtime, runtimes[r.Runtime])
 	if r.Ephemeral {
 		fmt.Fprintf(&b, "  ephemeral   %s is removed when the plane stops\n", r.Dir)
 	}

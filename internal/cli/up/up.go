@@ -45,6 +45,7 @@ type Options struct {
 	Verbosity    int
 	// Images is the path of a table of images; "": ImagesFile in the data directory, if it is there.
 	Images string
+	Node   standalone.NodeOptions
 }
 
 // ImagesFile is the name of the table of images in a data directory.
@@ -57,6 +58,7 @@ func NewCommand(
 	run func(context.Context, *Options) error,
 ) *cobra.Command {
 	o := &Options{Streams: streams, Version: version}
+	var node nodeFlags
 	bind := "127.0.0.1"
 	cmd := &cobra.Command{
 		Use:   "up",
@@ -94,6 +96,9 @@ Exit codes:
 			if o.Images, err = imagesPath(o); err != nil {
 				return err
 			}
+			if o.Node, err = node.options(); err != nil {
+				return err
+			}
 			return run(cmd.Context(), o)
 		},
 	}
@@ -109,6 +114,7 @@ Exit codes:
 	flags.StringVar(&o.Images, "images", "",
 		"table of what images stand for on this machine, in YAML; without it "+ImagesFile+" in the data directory, if it is there")
 	flags.IntVarP(&o.Verbosity, "v", "v", 0, "how much goes to the log file, 0 to 10")
+	node.addTo(flags)
 	return cmd
 }
 
@@ -145,7 +151,7 @@ func Run(parts standalone.Parts) func(context.Context, *Options) error {
 		}
 		return standalone.Run(ctx, standalone.Config{
 			Dir: o.Dir, BindAddress: o.BindAddress, Port: o.Port, Ephemeral: o.Ephemeral, FeatureGates: o.FeatureGates, Controllers: o.Controllers,
-			Verbosity: o.Verbosity, Version: o.Version, Images: images,
+			Verbosity: o.Verbosity, Version: o.Version, Images: images, Node: o.Node,
 		}, parts, t)
 	}
 }

@@ -34,7 +34,7 @@ const (
 	stopLimit = 15 * time.Second
 )
 
-// Binary returns the path of the built drover binary. The test is skipped if there is none.
+// Binary returns the path of the built drover binary. The test fails if there is none.
 func Binary(tb testing.TB) string {
 	tb.Helper()
 	dir, err := os.Getwd()
@@ -51,7 +51,7 @@ func Binary(tb testing.TB) string {
 	}
 	path := filepath.Join(dir, "bin", "drover")
 	if _, err := os.Stat(path); err != nil {
-		tb.Skipf("%s is missing: run make build", path)
+		tb.Fatalf("%s is missing: run make build", path)
 	}
 	return path
 }
@@ -103,7 +103,7 @@ func Launch(tb testing.TB, o Options) *Plane {
 	if o.Dir == "" {
 		o.Dir = filepath.Join(tb.TempDir(), "plane")
 	}
-	args := []string{"--data-dir", o.Dir, "up"}
+	args := []string{"--data-dir", o.Dir, "up", "--resolv-conf", os.DevNull} // no DNS query of a test leaves the machine
 	if !o.Durable {
 		args = append(args, "--ephemeral", "--port", "0")
 	}

@@ -49,7 +49,7 @@ const helpName = "help"
 
 // The groups of commands in the help text.
 const (
-	plane = "plane" // run and inspect the standalone plane
+	plane = "plane" // run and inspect the standalone cluster
 	work  = "work"  // everything about work
 	other = "other"
 )
@@ -128,10 +128,10 @@ func execute(ctx context.Context, f *command.Factory, root *cobra.Command, args 
 func NewRoot(f *command.Factory, deps Deps) *cobra.Command {
 	root := &cobra.Command{
 		Use:   Name,
-		Short: "Run batch work on Kubernetes, or on this machine alone",
-		Long: `Drover runs batch work: Jobs and CronJobs, as Kubernetes knows them, on a cluster or on this machine alone.
+		Short: "Run batch workloads on Kubernetes or on a single machine",
+		Long: `Drover runs Kubernetes Jobs, CronJobs and Volcano Jobs, in a cluster or on a single machine.
 
-"drover up" starts a standalone plane here, with the real Kubernetes API. All other commands talk to it, unless
+"drover up" starts a standalone cluster here, with the real Kubernetes API. All other commands talk to it, unless
 --kubeconfig or --context names another cluster.`,
 		Version:       release.Name(Name, deps.Version),
 		SilenceErrors: true,
@@ -174,8 +174,8 @@ func NewRoot(f *command.Factory, deps Deps) *cobra.Command {
 	for _, make := range deps.Plane {
 		planes = append(planes, make(f))
 	}
-	group(plane, "The standalone plane:", planes...)
-	group(work, "Work:",
+	group(plane, "Standalone cluster:", planes...)
+	group(work, "Workloads:",
 		run.NewCommand(f, run.RunUnread),
 		apply.NewCommand(f, apply.Run),
 		ls.NewCommand(f, ls.Run),

@@ -162,7 +162,7 @@ func newAPIServer(ctx context.Context, c *Config, store *localStore, fail func(e
 func replaceHooks(config *genericapiserver.Config, loopback *rest.Config, fail func(error)) error {
 	client, err := kubernetes.NewForConfig(loopback)
 	if err != nil {
-		return fmt.Errorf("making the client of %s: %w", bootstrapHook, err)
+		return fmt.Errorf("creating the client of %s: %w", bootstrapHook, err)
 	}
 	config.DisabledPostStartHooks.Insert(replacedHooks...)
 	return config.AddPostStartHook(bootstrapHook, func(ctx genericapiserver.PostStartHookContext) error {

@@ -105,11 +105,11 @@ func runControllers(ctx context.Context, c *controllers) error {
 func (c *controllers) build(ctx context.Context) error {
 	client, err := kubernetes.NewForConfig(c.informer)
 	if err != nil {
-		return fmt.Errorf("making the client of the shared informers: %w", err)
+		return fmt.Errorf("creating the client of the shared informers: %w", err)
 	}
 	metadataClient, err := metadata.NewForConfig(c.informer)
 	if err != nil {
-		return fmt.Errorf("making the metadata client: %w", err)
+		return fmt.Errorf("creating the metadata client: %w", err)
 	}
 	c.typed = informers.NewSharedInformerFactoryWithOptions(client, resync, informers.WithTransform(dropManagedFields))
 	c.metadata = metadatainformer.NewSharedInformerFactoryWithOptions(metadataClient, resync,
@@ -143,7 +143,7 @@ func (c *controllers) build(ctx context.Context) error {
 		config := c.clientConfig(add.name)
 		own, err := kubernetes.NewForConfig(config)
 		if err != nil {
-			return fmt.Errorf("making the client of %s: %w", add.name, err)
+			return fmt.Errorf("creating the client of %s: %w", add.name, err)
 		}
 		if err := add.build(ctx, own, config); err != nil {
 			return fmt.Errorf("building %s: %w", add.name, err)

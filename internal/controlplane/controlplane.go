@@ -36,7 +36,7 @@ type Plane struct {
 	server *apiServer
 	up     chan struct{} // closed when the API server has done everything that it does at its start
 	ready  chan struct{}
-	fatal  chan error // what ends the plane from inside
+	fatal  chan error // what ends the cluster from inside
 }
 
 // New returns a plane of which nothing runs yet. It sets the feature gates and the loggers of the process.
@@ -124,7 +124,7 @@ func (p *Plane) run(ctx context.Context, failed chan<- error) error {
 		if store, err = startEtcd(context.WithoutCancel(ctx), &p.config, p.fail); err != nil {
 			local.open(nil, err)
 		} else {
-			p.config.Step("etcd answers")
+			p.config.Step("etcd is ready")
 			local.open(store.Server, nil)
 		}
 		storeUp <- err
@@ -201,7 +201,7 @@ func (p *Plane) serve(ctx context.Context, failed chan<- error) error {
 	}
 	client, err := kubernetes.NewForConfig(p.server.loopback)
 	if err != nil {
-		return fmt.Errorf("making a client: %w", err)
+		return fmt.Errorf("creating a client: %w", err)
 	}
 	// Everybody who talks to the API server stops before it does: first clients, then server.
 	serverCtx, stopServer := context.WithCancel(context.WithoutCancel(ctx))
@@ -214,7 +214,7 @@ func (p *Plane) serve(ctx context.Context, failed chan<- error) error {
 		if err := p.server.run(serverCtx); err != nil {
 			p.fail(fmt.Errorf("running kube-apiserver: %w", err))
 		} else if serverCtx.Err() == nil {
-			p.fail(errors.New("kube-apiserver has stopped by itself"))
+			p.fail(errors.New("kube-apiserver stopped unexpectedly"))
 		}
 	})
 	clients.Go(func() {
@@ -259,7 +259,7 @@ func (p *Plane) waitUp() {
 
 // start starts the scheduler and the controllers and waits until Jobs can run.
 func (p *Plane) start(ctx context.Context, client kubernetes.Interface, clients *sync.WaitGroup, ca []byte) error {
-	p.config.Step("kube-apiserver answers")
+	p.config.Step("kube-apiserver is ready")
 	synced := make(chan struct{})
 	clients.Go(func() {
 		if err := runScheduler(ctx, p.ClientConfig("system:kube-scheduler"), synced); err != nil {
@@ -285,7 +285,7 @@ func (p *Plane) start(ctx context.Context, client kubernetes.Interface, clients 
 	if err := waitDefaults(ctx, client); err != nil {
 		return err
 	}
-	p.config.Step("kube-scheduler and controllers run")
+	p.config.Step("kube-scheduler and controllers are running")
 	close(p.ready)
 	return nil
 }

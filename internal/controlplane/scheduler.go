@@ -34,11 +34,11 @@ func runScheduler(ctx context.Context, config *rest.Config, synced chan<- struct
 	}
 	client, err := kubernetes.NewForConfig(rest.AddUserAgent(config, "scheduler"))
 	if err != nil {
-		return fmt.Errorf("making the client of kube-scheduler: %w", err)
+		return fmt.Errorf("creating the client of kube-scheduler: %w", err)
 	}
 	dynamicClient, err := dynamic.NewForConfig(config)
 	if err != nil {
-		return fmt.Errorf("making the dynamic client of kube-scheduler: %w", err)
+		return fmt.Errorf("creating the dynamic client of kube-scheduler: %w", err)
 	}
 	// The informers end before Run returns, after everything that reads from them.
 	informerCtx, stopInformers := context.WithCancel(context.WithoutCancel(ctx))

@@ -125,7 +125,7 @@ func (l *localStore) cached(config *storagebackend.ConfigForResource, prefix str
 	})
 	if err != nil {
 		destroy()
-		return nil, nil, fmt.Errorf("making the cache of %s: %w", config.GroupResource, err)
+		return nil, nil, fmt.Errorf("creating the cache of %s: %w", config.GroupResource, err)
 	}
 	delegator := cacher.NewCacheDelegator(c, raw)
 	return delegator, sync.OnceFunc(func() { // subresources share it, and each ends it
@@ -158,7 +158,7 @@ func (l *localStore) raw(config *storagebackend.ConfigForResource, prefix string
 		config.LeaseManagerConfig, decoder, versioner)
 	if err != nil {
 		_ = client.Close()
-		return nil, nil, fmt.Errorf("making the storage of %s: %w", config.GroupResource, err)
+		return nil, nil, fmt.Errorf("creating the storage of %s: %w", config.GroupResource, err)
 	}
 	destroy := sync.OnceFunc(func() {
 		s.Close()

@@ -55,7 +55,7 @@ func portError(ip net.IP, port int, err error) error {
 	case errors.Is(err, syscall.EADDRINUSE):
 		return &Error{
 			Doing: doing, Err: fmt.Errorf("port %d is taken by another process", port),
-			Try: []string{"--port 0, which finds a free one", fmt.Sprintf("ss -ltnp 'sport = :%d'   # shows who has it", port)},
+			Try: []string{"--port 0, which finds a free one", fmt.Sprintf("ss -ltnp 'sport = :%d'   # shows the process", port)},
 		}
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
 		return &Error{
@@ -63,7 +63,7 @@ func portError(ip net.IP, port int, err error) error {
 			Try: []string{"ip address   # lists the addresses", "--bind-address 127.0.0.1"},
 		}
 	case errors.Is(err, os.ErrPermission):
-		return &Error{Doing: doing, Err: errors.New("this user may not use ports below 1024"), Try: []string{"--port 0"}}
+		return &Error{Doing: doing, Err: errors.New("ports below 1024 need privileges"), Try: []string{"--port 0"}}
 	}
 	return &Error{Doing: doing, Err: err}
 }

@@ -106,7 +106,7 @@ type openDir struct {
 	Dir
 	format format
 	lock   *lock
-	notes  []string // what was put right, for the person who starts the plane
+	notes  []string // what was put right, for the person who starts the cluster
 }
 
 // open takes the directory d for a plane: it makes what is missing, and refuses, without having changed anything, a
@@ -136,7 +136,7 @@ func open(d Dir, ephemeral bool, nodeName string) (*openDir, error) {
 func openTemporary(nodeName string) (*openDir, error) {
 	path, err := os.MkdirTemp("", "drover-")
 	if err != nil {
-		return nil, fmt.Errorf("making a temporary data directory: %w", err)
+		return nil, fmt.Errorf("creating a temporary data directory: %w", err)
 	}
 	o, err := take(Dir(path), true, nodeName, true)
 	if err != nil {
@@ -207,7 +207,7 @@ func check(d Dir, entries []string, ephemeral bool) error {
 		for _, name := range entries {
 			if name != "lock" && name != "drover.json.new" && name != ".probe" && name != "lost+found" {
 				return &Error{
-					Doing: "using " + string(d), Err: fmt.Errorf("it holds %q and was not made by drover", name),
+					Doing: "using " + string(d), Err: fmt.Errorf("it holds %q and was not created by drover", name),
 					Try: []string{"another --data-dir: an empty directory, or one that does not exist"},
 				}
 			}
@@ -219,17 +219,17 @@ func check(d Dir, entries []string, ephemeral bool) error {
 		return &Error{
 			Doing: "using " + string(d),
 			Err:   fmt.Errorf("it has data of version %d, and this drover reads version %d; nothing was changed", have.Version, formatVersion),
-			Try:   []string{"the drover that made it", "another --data-dir"},
+			Try:   []string{"the drover release that created it", "another --data-dir"},
 		}
 	case have.Ephemeral && !ephemeral:
 		return &Error{
-			Doing: "using " + string(d), Err: errors.New("it was made with --ephemeral, and is not safe against a loss of power"),
+			Doing: "using " + string(d), Err: errors.New("it was created with --ephemeral and is not safe against power loss"),
 			Try: []string{"--ephemeral again, which removes it when it stops", "another --data-dir"},
 		}
 	case !have.Ephemeral && ephemeral:
 		return &Error{
-			Doing: "using " + string(d) + " with --ephemeral", Err: errors.New("it holds data that is meant to stay, and --ephemeral would remove it"),
-			Try: []string{"without --ephemeral", "another --data-dir, or none: then a temporary directory is made"},
+			Doing: "using " + string(d) + " with --ephemeral", Err: errors.New("it holds persistent data, and --ephemeral would remove it"),
+			Try: []string{"without --ephemeral", "another --data-dir, or none to use a temporary directory"},
 		}
 	}
 	return nil
@@ -281,7 +281,7 @@ func explain(d Dir, err error) error {
 		return full(d, 0)
 	case errors.Is(err, os.ErrPermission):
 		return &Error{
-			Doing: "using " + string(d), Err: fmt.Errorf("this user may not: %w", err),
+			Doing: "using " + string(d), Err: fmt.Errorf("permission denied for this user: %w", err),
 			Try: []string{"the user who owns it", "another --data-dir"},
 		}
 	}
@@ -291,7 +291,7 @@ func explain(d Dir, err error) error {
 func full(d Dir, free uint64) error {
 	return &Error{
 		Doing: "writing to " + string(d),
-		Err:   fmt.Errorf("its disk is full: %d MiB are left, and a plane needs %d MiB to start", free>>20, minFree>>20),
+		Err:   fmt.Errorf("its disk is full: %d MiB are left, and a cluster needs %d MiB to start", free>>20, minFree>>20),
 		Try:   freeSpaceAdvice(d),
 	}
 }
@@ -308,7 +308,7 @@ func freeSpaceAdvice(d Dir) []string {
 func freeBytes(d Dir) (uint64, error) {
 	var fs unix.Statfs_t
 	if err := unix.Statfs(string(d), &fs); err != nil {
-		return 0, fmt.Errorf("asking how full the disk of %s is: %w", d, err)
+		return 0, fmt.Errorf("reading the free disk space of %s: %w", d, err)
 	}
 	return fs.Bavail * uint64(fs.Bsize), nil
 }

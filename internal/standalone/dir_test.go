@@ -35,7 +35,7 @@ func TestOpenRefusesAndChangesNothing(t *testing.T) {
 	}{
 		"a directory that holds something else": {
 			files: map[string]string{"thesis.tex": "…"},
-			want:  `it holds "thesis.tex" and was not made by drover`,
+			want:  `it holds "thesis.tex" and was not created by drover`,
 		},
 		"data of another version": {
 			files: map[string]string{"drover.json": `{"version": 2, "nodeName": "m"}`},
@@ -44,11 +44,11 @@ func TestOpenRefusesAndChangesNothing(t *testing.T) {
 		"data that is meant to stay, for an ephemeral plane": {
 			files:     map[string]string{"drover.json": `{"version": 1}`, "etcd/db": "…"},
 			ephemeral: true,
-			want:      "it holds data that is meant to stay, and --ephemeral would remove it",
+			want:      "it holds persistent data, and --ephemeral would remove it",
 		},
-		"ephemeral data, for a plane that stays": {
+		"ephemeral data, for a cluster that stays": {
 			files: map[string]string{"drover.json": `{"version": 1, "ephemeral": true}`},
-			want:  "it was made with --ephemeral",
+			want:  "it was created with --ephemeral",
 		},
 		"a version that cannot be read": {
 			files: map[string]string{"drover.json": `{"version`},
@@ -168,10 +168,10 @@ func TestCloseOfAnEphemeralDirectory(t *testing.T) {
 		extra  string // somebody else's
 		want   []string
 	}{
-		"removes it":                           {want: nil},
-		"empties one that was there before":    {exists: true, want: []string{"."}},
-		"leaves alone what is not the plane's": {exists: true, extra: "notes.txt", want: []string{".", "notes.txt"}},
-		"leaves its own if something is in it": {extra: "notes.txt", want: []string{".", "notes.txt"}},
+		"removes it":                             {want: nil},
+		"empties one that was there before":      {exists: true, want: []string{"."}},
+		"leaves alone what is not the cluster's": {exists: true, extra: "notes.txt", want: []string{".", "notes.txt"}},
+		"leaves its own if something is in it":   {extra: "notes.txt", want: []string{".", "notes.txt"}},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -361,6 +361,6 @@ func TestStopDoesNotWaitForTheNextPlane(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	if err := waitGone(ctx, d, ended.Process.Pid, clock.RealClock{}); err != nil {
-		t.Errorf("the plane that has stopped is waited for: %v", err)
+		t.Errorf("the cluster that has stopped is waited for: %v", err)
 	}
 }

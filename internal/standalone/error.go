@@ -10,7 +10,7 @@ import (
 
 // Error is what a person can do something about. It reads "<Doing>: <Err>".
 type Error struct {
-	Doing string   // what was asked: "starting a plane in /var/lib/drover"
+	Doing string   // what was asked: "starting a cluster in /var/lib/drover"
 	Err   error    // what went wrong
 	Try   []string // what to try next, one suggestion a line
 }
@@ -33,17 +33,17 @@ type RunningError struct {
 // Error names the directory and the process.
 func (e *RunningError) Error() string {
 	if e.PID == 0 {
-		return fmt.Sprintf("another process has a plane running in %s", e.Dir)
+		return fmt.Sprintf("another process has a cluster running in %s", e.Dir)
 	}
-	return fmt.Sprintf("process %d has a plane running in %s", e.PID, e.Dir)
+	return fmt.Sprintf("process %d has a cluster running in %s", e.PID, e.Dir)
 }
 
 // Advice returns what to try next.
 func (e *RunningError) Advice() []string {
 	there := suggest.Quote(e.Dir)
 	return []string{
-		"drover status --data-dir " + there + "   # tells how that one fares",
+		"drover status --data-dir " + there + "   # shows its status",
 		"drover down --data-dir " + there + "   # stops it",
-		"another --data-dir for a second plane",
+		"another --data-dir for a second cluster",
 	}
 }

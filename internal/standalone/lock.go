@@ -107,7 +107,7 @@ func lockHolder(path string) (held bool, pid int, err error) {
 	defer func() { _ = file.Close() }() // only read
 	asked := wholeFile(unix.F_RDLCK)
 	if err := unix.FcntlFlock(file.Fd(), unix.F_OFD_GETLK, asked); err != nil {
-		return false, 0, fmt.Errorf("asking for the lock of %s: %w", path, err)
+		return false, 0, fmt.Errorf("checking the lock of %s: %w", path, err)
 	}
 	if asked.Type == unix.F_UNLCK {
 		return false, 0, nil

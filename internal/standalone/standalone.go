@@ -1,10 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package standalone is the life of a plane on one machine: its data directory, keys and addresses, the order in which its
-// parts start and stop, and what is told to the person who started it.
-//
-// It does not know what the parts are made of. They are handed in as functions, so that only the program's main links
-// them. It must not recover anything silently: what it puts right, it says.
+// Package standalone manages a standalone cluster: its data directory, certificates and addresses, and the order in which
+// its components start and stop. The components are passed in as functions, so that only main links them. Every repair is reported.
 //
 // Start reading at Run.
 package standalone
@@ -89,7 +86,7 @@ func (c Config) withDefaults() (Config, error) {
 	if c.HostName == "" {
 		name, err := os.Hostname()
 		if err != nil {
-			return c, fmt.Errorf("asking for the host name: %w", err)
+			return c, fmt.Errorf("reading the host name: %w", err)
 		}
 		c.HostName = name
 	}
@@ -161,7 +158,7 @@ type Progress interface {
 	Warn(text string) // something needs attention, or was put right
 	Ready(r Running)
 	Stopping()
-	Stopped(survivors int) // every part has stopped; that many pods go on running
+	Stopped(survivors int) // every part has stopped; that many pods keep running
 }
 
 // Running is what a person needs to know of a plane that is ready.
@@ -230,7 +227,7 @@ func (r *run) run(ctx context.Context, parts Parts) (err error) {
 	// A disk that fills up is behind the strangest errors.
 	if free, freeErr := freeBytes(r.config.Dir); err != nil && freeErr == nil && free < lowSpace {
 		return &Error{
-			Doing: "running the plane in " + string(r.config.Dir), Err: fmt.Errorf("its disk is full (%d MiB are left): %w", free>>20, err),
+			Doing: "running the cluster in " + string(r.config.Dir), Err: fmt.Errorf("its disk is full (%d MiB are left): %w", free>>20, err),
 			Try: freeSpaceAdvice(r.config.Dir),
 		}
 	}
@@ -240,7 +237,7 @@ func (r *run) run(ctx context.Context, parts Parts) (err error) {
 // noteState stores the state while the plane stops. A plane that could not may not look stopped afterwards, and that is all.
 func (r *run) noteState() {
 	if err := r.dir.writeState(r.state); err != nil {
-		r.env.Log.Error("Cannot note the state of the plane", "phase", r.state.Phase, "err", err)
+		r.env.Log.Error("Cannot store the cluster state", "phase", r.state.Phase, "err", err)
 	}
 }
 
@@ -248,10 +245,10 @@ func (r *run) noteState() {
 func (r *run) prepare(ctx context.Context, log io.Writer) error {
 	last, err := readState(r.config.Dir)
 	if err != nil {
-		r.progress.Warn(fmt.Sprintf("what the last run has noted is lost: %v", err))
+		r.progress.Warn(fmt.Sprintf("the state file of the last run is unreadable: %v", err))
 	}
 	if last.Phase != "" && last.Phase != Stopped {
-		r.progress.Warn(fmt.Sprintf("the last run, process %d, has not ended well (%s); going on from what it has stored", last.PID, last.Phase))
+		r.progress.Warn(fmt.Sprintf("the last run, process %d, did not shut down cleanly (%s); recovering from its stored data", last.PID, last.Phase))
 	}
 	listener, moved, err := listen(ctx, r.config.BindAddress, r.config.Port, last.Port)
 	if err != nil {
@@ -259,7 +256,7 @@ func (r *run) prepare(ctx context.Context, log io.Writer) error {
 	}
 	port := listener.Addr().(*net.TCPAddr).Port
 	if moved {
-		r.progress.Warn(fmt.Sprintf("the API server has a new port, %d after %d: copies of the kubeconfig must be made again", port, last.Port))
+		r.progress.Warn(fmt.Sprintf("the API server has a new port, %d after %d: copies of the kubeconfig must be replaced", port, last.Port))
 	}
 	nodeName := r.dir.format.NodeName
 	server := (&net.TCPAddr{IP: reach(r.config.BindAddress), Port: port}).String()
@@ -270,7 +267,7 @@ func (r *run) prepare(ctx context.Context, log io.Writer) error {
 		Listener: listener, BindIP: r.config.BindAddress, NodeName: nodeName, Server: "https://" + server,
 		Step: r.progress.Step,
 		Fatal: func() {
-			r.progress.Warn(fmt.Sprintf("a component has given up and ends the plane; the end of %s says why", r.dir.Log()))
+			r.progress.Warn(fmt.Sprintf("a component failed and is stopping the cluster; see the end of %s", r.dir.Log()))
 		},
 	}
 	r.state = State{
@@ -289,7 +286,7 @@ func (r *run) prepare(ctx context.Context, log io.Writer) error {
 	if err != nil {
 		return errors.Join(explain(r.config.Dir, err), listener.Close())
 	}
-	r.env.Log.Info("Plane starts", "version", r.config.Version, "pid", r.state.PID, "server", r.env.Server, "node", nodeName)
+	r.env.Log.Info("Starting the cluster", "version", r.config.Version, "pid", r.state.PID, "server", r.env.Server, "node", nodeName)
 	r.progress.Step(fmt.Sprintf("data directory %s", r.config.Dir))
 	return nil
 }
@@ -321,7 +318,7 @@ func (r *run) announce() error {
 	if err := writeKubeconfig(r.config.Dir, r.env.Server); err != nil {
 		return explain(r.config.Dir, err)
 	}
-	r.env.Log.Info("Plane is ready", "took", r.config.Clock.Since(r.began))
+	r.env.Log.Info("Cluster is ready", "took", r.config.Clock.Since(r.began))
 	r.progress.Ready(Running{
 		Dir: r.config.Dir, Server: r.env.Server, Kubeconfig: r.dir.Kubeconfig(), Log: r.dir.Log(),
 		NodeName: r.env.NodeName, Ephemeral: r.config.Ephemeral, Runtime: r.env.Node.Runtime,

@@ -102,7 +102,7 @@ func TestRunSaysThatTheLastOneWasKilled(t *testing.T) {
 	}
 	mustClose(t, o)
 	p.untilReady()
-	p.wantWarnings("the last run, process 4711, has not ended well (Ready)")
+	p.wantWarnings("the last run, process 4711, did not shut down cleanly (Ready)")
 }
 
 func TestRunSaysThatTheKeysAreRenewed(t *testing.T) {
@@ -151,7 +151,7 @@ func TestAPartThatFailsStopsTheOthersAndIsNamed(t *testing.T) {
 		},
 		"without an error": {
 			node: &fakePart{failAtOnce: true},
-			want: "the node has stopped by itself",
+			want: "the node stopped unexpectedly",
 		},
 		"when it is built": {
 			node: &fakePart{build: broken},
@@ -216,7 +216,7 @@ func TestAStopWhileStartingIsNoError(t *testing.T) {
 		t.Errorf("Run returned %v, want nil", err)
 	}
 	if _, err := os.Stat(p.config.Dir.Kubeconfig()); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("there is a kubeconfig of a plane that was never ready (%v)", err)
+		t.Errorf("there is a kubeconfig of a cluster that was never ready (%v)", err)
 	}
 }
 
@@ -230,7 +230,7 @@ func TestAPartThatDoesNotStopIsLeftBehind(t *testing.T) {
 	p.untilReady()
 	p.cancel()
 	err := p.wait()
-	if err == nil || err.Error() != "the node has not stopped in time" {
+	if err == nil || err.Error() != "the node did not stop in time" {
 		t.Errorf("Run returned %v", err)
 	}
 	if !p.told("end controllers") || !p.told("end control plane") {

@@ -65,7 +65,7 @@ func readState(d Dir) (State, error) {
 
 // Found is what Inspect has found in a data directory.
 type Found struct {
-	Exists  bool // the directory has been used by a plane
+	Exists  bool // the directory has been used by a cluster
 	Running bool
 	PID     int // of the running plane; 0 if it cannot be told
 	State   State

@@ -17,7 +17,7 @@ import (
 const stopPoll = 50 * time.Millisecond
 
 // ErrNotRunning is returned by Stop when no plane runs in the directory.
-var ErrNotRunning = errors.New("no plane is running")
+var ErrNotRunning = errors.New("no cluster is running")
 
 // Stop asks the plane in d to stop and waits until its process has ended, or ctx ends. It returns what the plane
 // has noted at its end. The error is ErrNotRunning if there is nothing to stop.
@@ -31,7 +31,7 @@ func Stop(ctx context.Context, d Dir, timer clock.WithTicker) (State, error) {
 	}
 	if found.PID == 0 {
 		return State{}, &Error{
-			Doing: "stopping the plane in " + string(d),
+			Doing: "stopping the cluster in " + string(d),
 			Err:   errors.New("its process cannot be seen from here; perhaps it runs in a container"),
 			Try:   []string{"drover down where it was started"},
 		}
@@ -57,10 +57,10 @@ func Stop(ctx context.Context, d Dir, timer clock.WithTicker) (State, error) {
 	}
 	if err := waitGone(ctx, d, found.PID, timer); err != nil {
 		return State{}, &Error{
-			Doing: "stopping the plane in " + string(d), Err: fmt.Errorf("process %d still runs: %w", found.PID, err),
+			Doing: "stopping the cluster in " + string(d), Err: fmt.Errorf("process %d still runs: %w", found.PID, err),
 			Try: []string{
 				"once more, with a longer --timeout",
-				fmt.Sprintf("kill -9 %d   # ends it at once; what it has stored stays, and the next start takes its pods on", found.PID),
+				fmt.Sprintf("kill -9 %d   # stored data is safe, and the next start adopts running pods", found.PID),
 			},
 		}
 	}

@@ -43,7 +43,7 @@ func launch(ctx context.Context, name string, part Part, ended chan<- *running) 
 // failure says which part has ended although nobody had asked it to.
 func (r *running) failure() error {
 	if r.err == nil {
-		return fmt.Errorf("the %s has stopped by itself", r.name)
+		return fmt.Errorf("the %s stopped unexpectedly", r.name)
 	}
 	return fmt.Errorf("the %s has failed: %w", r.name, r.err)
 }
@@ -61,7 +61,7 @@ func (r *running) end(within time.Duration) error {
 	select {
 	case <-r.done:
 	case <-limit.C:
-		return fmt.Errorf("the %s has not stopped in time", r.name)
+		return fmt.Errorf("the %s did not stop in time", r.name)
 	}
 	if r.err != nil {
 		return fmt.Errorf("stopping the %s: %w", r.name, r.err)
@@ -170,12 +170,12 @@ func (r *run) watch(ctx context.Context, ended <-chan *running) error {
 func (r *run) lookAtDisk(was bool) bool {
 	free, err := freeBytes(r.config.Dir)
 	if err != nil {
-		r.env.Log.Warn("Cannot tell how full the disk is", "err", err)
+		r.env.Log.Warn("Cannot read the free disk space", "err", err)
 		return was
 	}
 	low := free < lowSpace
 	if low && !was {
-		text := fmt.Sprintf("the disk of %s is nearly full: %d MiB are left. When it is full, nothing can be stored and the plane ends", r.config.Dir, free>>20)
+		text := fmt.Sprintf("the disk of %s is nearly full: %d MiB are left. Delete workloads or free disk space", r.config.Dir, free>>20)
 		r.progress.Warn(text)
 		r.env.Log.Warn("Disk is nearly full", "free", free)
 	}
@@ -212,10 +212,10 @@ func (r *run) stop(started []*running) error {
 		took := r.config.Clock.Since(begin)
 		if err != nil {
 			errs = append(errs, err)
-			r.env.Log.Error("Part has not stopped well", "part", started[i].name, "took", took, "err", err)
+			r.env.Log.Error("Component did not stop cleanly", "part", started[i].name, "took", took, "err", err)
 			continue
 		}
-		r.env.Log.Info("Part has stopped", "part", started[i].name, "took", took)
+		r.env.Log.Info("Component stopped", "part", started[i].name, "took", took)
 	}
 	return errors.Join(errs...)
 }

@@ -45,7 +45,7 @@ func TestEverythingInTheDataDirectoryIsPrivate(t *testing.T) {
 			info, err = entry.Info()
 		}
 		if errors.Is(err, fs.ErrNotExist) {
-			return nil // the plane runs, and replaces files by new ones
+			return nil // the cluster runs, and replaces files by new ones
 		}
 		if err != nil {
 			return err
@@ -331,7 +331,7 @@ func TestKillMinusNineKeepsTheData(t *testing.T) {
 		killed := p.PID()
 		p.Kill()
 		p = plane.Start(t, o)
-		if want := fmt.Sprintf("process %d, has not ended well", killed); !strings.Contains(p.Output(), want) {
+		if want := fmt.Sprintf("process %d, did not shut down cleanly", killed); !strings.Contains(p.Output(), want) {
 			t.Errorf("it does not say %q:\n%s", want, p.Output())
 		}
 		if p.Config.Host != server {
@@ -357,7 +357,7 @@ func TestWhatPodsAreShownIsInMemoryWhileTheyRun(t *testing.T) {
 		}
 	}
 	p := plane.Start(t, o)
-	want("while a plane runs", true)
+	want("while a cluster runs", true)
 	pods := func() typedcorev1.PodInterface { return p.Client().CoreV1().Pods("default") }
 	poll(t, func(ctx context.Context) error { // until there is an account for it
 		_, err := pods().Create(ctx, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "p"}, Spec: corev1.PodSpec{
@@ -426,7 +426,7 @@ func TestKillMinusNineWhileStarting(t *testing.T) {
 func TestASecondPlaneInADirectory(t *testing.T) {
 	p := plane.Start(t, plane.Options{})
 	text := fails(t, plane.Command(t, "--data-dir", p.Dir, "up", "--ephemeral"))
-	if want := fmt.Sprintf("process %d has a plane running in %s", p.PID(), p.Dir); !strings.Contains(text, want) {
+	if want := fmt.Sprintf("process %d has a cluster running in %s", p.PID(), p.Dir); !strings.Contains(text, want) {
 		t.Errorf("it says %q, want %q", text, want)
 	}
 	if _, err := p.Client().CoreV1().Namespaces().Get(t.Context(), "default", metav1.GetOptions{}); err != nil {
@@ -502,7 +502,7 @@ func TestDisksThatCannotBeWrittenTo(t *testing.T) {
 	t.Run("too small for a start", func(t *testing.T) {
 		dir := mount(t, "-t", "tmpfs", "-o", "size=100m", "none")
 		text := fails(t, plane.Command(t, "--data-dir", filepath.Join(dir, "plane"), "up"))
-		if want := "a plane needs 128 MiB to start"; !strings.Contains(text, want) {
+		if want := "a cluster needs 128 MiB to start"; !strings.Contains(text, want) {
 			t.Errorf("it says %q, want %q", text, want)
 		}
 		if _, err := os.Stat(filepath.Join(dir, "plane")); !errors.Is(err, fs.ErrNotExist) {
@@ -585,7 +585,7 @@ func TestDetachStatusDown(t *testing.T) {
 		}
 	}
 
-	if text := down(); !strings.Contains(text, "Stopped the plane") {
+	if text := down(); !strings.Contains(text, "Stopped the cluster") {
 		t.Errorf("down says %q", text)
 	}
 	// It may be left as a zombie, where nobody looks after orphans.
@@ -593,7 +593,7 @@ func TestDetachStatusDown(t *testing.T) {
 		t.Errorf("process %d is still there: %s", s.PID, stat)
 	}
 	wantStatus(t, dir, 3, func(s status) bool { return !s.Running && s.Phase == "Stopped" })
-	if text := down(); !strings.Contains(text, "No plane is running") {
+	if text := down(); !strings.Contains(text, "No cluster is running") {
 		t.Errorf("a second down says %q", text)
 	}
 }
@@ -626,7 +626,7 @@ func TestADetachedPlaneOutlivesWhoeverReadsWhatItSays(t *testing.T) {
 		out, err := plane.Command(t, "--data-dir", dir, "status", "-o", "json").CombinedOutput()
 		var s status
 		if err := errors.Join(err, json.Unmarshal(out, &s)); err != nil || s.Phase != "Ready" {
-			return fmt.Errorf("the plane is not ready (%w):\n%s", err, out)
+			return fmt.Errorf("the cluster is not ready (%w):\n%s", err, out)
 		}
 		return nil
 	})

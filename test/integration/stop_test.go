@@ -47,7 +47,7 @@ func TestSIGTERMStopsAPlaneInTimeAndLeavesNothing(t *testing.T) {
 
 // A plane can be asked to stop at any moment of its start.
 func TestSIGTERMWhileStarting(t *testing.T) {
-	for _, after := range []string{"data directory", "etcd answers", "kube-apiserver answers"} {
+	for _, after := range []string{"data directory", "etcd is ready", "kube-apiserver is ready"} {
 		t.Run("after "+after, func(t *testing.T) {
 			p := plane.Launch(t, plane.Options{})
 			for deadline := time.Now().Add(time.Minute); !strings.Contains(p.Output(), after); time.Sleep(time.Millisecond) {
@@ -121,7 +121,7 @@ func TestSIGTERMInARush(t *testing.T) {
 	for i := range 8 {
 		clients.Go(func() {
 			for n := 0; ctx.Err() == nil; n++ {
-				_, _ = jobs.Create(ctx, trueJob(fmt.Sprintf("a-%d-%d", i, n)), metav1.CreateOptions{}) // refused once the plane stops
+				_, _ = jobs.Create(ctx, trueJob(fmt.Sprintf("a-%d-%d", i, n)), metav1.CreateOptions{}) // refused once the cluster stops
 			}
 		})
 	}
@@ -134,7 +134,7 @@ func TestSIGTERMInARush(t *testing.T) {
 			done++
 		}
 	}
-	if err := p.Stop(); err != nil { // it says so when a part has not stopped in time
+	if err := p.Stop(); err != nil { // it says so when a part did not stop in time
 		t.Errorf("%v\n%s", err, p.Output())
 	}
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package down is the command that stops a standalone plane. It never touches the data.
+// Package down implements "drover down", which stops a standalone cluster and keeps its data.
 package down
 
 import (
@@ -30,12 +30,12 @@ func NewCommand(streams genericiooptions.IOStreams, dataDir func() (string, erro
 	o := &Options{Streams: streams, Clock: clock.RealClock{}}
 	cmd := &cobra.Command{
 		Use:   "down",
-		Short: "Stop the plane on this machine",
-		Long: `Stop the plane on this machine and wait until it has stopped. Its data stays, and its pods go on running; the next
-"drover up" takes both up again.
+		Short: "Stop the standalone cluster",
+		Long: `Stop the standalone cluster and wait until it has stopped. Its data is kept, and its pods keep running; the next
+"drover up" adopts them.
 
 Exit codes:
-    0  no plane is running any more
+    0  no cluster is running
     1  it could not be stopped`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -47,31 +47,31 @@ Exit codes:
 			return run(cmd.Context(), o)
 		},
 	}
-	cmd.Flags().DurationVar(&o.Timeout, "timeout", standalone.StopTimeout+5*time.Second, "how long to wait until it has stopped")
+	cmd.Flags().DurationVar(&o.Timeout, "timeout", standalone.StopTimeout+5*time.Second, "How long to wait for the cluster to stop")
 	return cmd
 }
 
 // Run stops the plane.
 func Run(ctx context.Context, o *Options) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, o.Timeout, fmt.Errorf("it has not stopped within %s", o.Timeout))
+	ctx, cancel := context.WithTimeoutCause(ctx, o.Timeout, fmt.Errorf("it did not stop within %s", o.Timeout))
 	defer cancel()
 	state, err := standalone.Stop(ctx, o.Dir, o.Clock)
 	if errors.Is(err, standalone.ErrNotRunning) {
-		return errors.Join(tidy(o.Dir), say(o, "No plane is running in %s\n", o.Dir))
+		return errors.Join(tidy(o.Dir), say(o, "No cluster is running in %s\n", o.Dir))
 	}
 	if err != nil {
 		return err
 	}
-	if err := say(o, "Stopped the plane in %s (process %d)\n", o.Dir, state.PID); err != nil {
+	if err := say(o, "Stopped the cluster in %s (process %d)\n", o.Dir, state.PID); err != nil {
 		return err
 	}
 	switch {
 	case state.Phase != standalone.Stopped && state.Phase != "":
-		return errors.Join(tidy(o.Dir), say(o, "It has not ended well; %s says why\n", o.Dir.Log()))
+		return errors.Join(tidy(o.Dir), say(o, "It did not shut down cleanly; %s has the cause\n", o.Dir.Log()))
 	case state.Survivors == 1:
-		return say(o, "1 pod goes on running. The next \"drover up\" takes it on; to end it, delete it then\n")
+		return say(o, "1 pod keeps running. The next \"drover up\" adopts it; delete it then to stop it\n")
 	case state.Survivors > 1:
-		return say(o, "%d pods go on running. The next \"drover up\" takes them on; to end them, delete them then\n", state.Survivors)
+		return say(o, "%d pods keep running. The next \"drover up\" adopts them; delete them then to stop them\n", state.Survivors)
 	}
 	return nil
 }

@@ -38,7 +38,7 @@ func TestDownWithoutAPlaneIsNoError(t *testing.T) {
 			}
 			streams, _, _, errOut := genericiooptions.NewTestIOStreams()
 			err := Run(t.Context(), &Options{Streams: streams, Clock: clock.RealClock{}, Dir: standalone.Dir(dir), Timeout: time.Minute})
-			if want := "No plane is running in " + dir + "\n"; err != nil || errOut.String() != want {
+			if want := "No cluster is running in " + dir + "\n"; err != nil || errOut.String() != want {
 				t.Errorf("said %q, error %v, want %q", errOut, err, want)
 			}
 		})

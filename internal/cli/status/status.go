@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package status is the command that tells how the standalone plane of a data directory fares. It changes nothing.
+// Package status implements "drover status", which shows the status of a standalone cluster.
 package status
 
 import (
@@ -68,18 +68,17 @@ func NewCommand(streams genericiooptions.IOStreams, dataDir func() (string, erro
 	o := &Options{Streams: streams, Clock: clock.RealClock{}, Client: client}
 	cmd := &cobra.Command{
 		Use:   "status",
-		Short: "Tell how the plane on this machine fares",
-		Long: `Tell how the plane on this machine fares: whether it runs and since when, where it answers, how large its data is, and
-what is going on in it.
+		Short: "Show the status of the standalone cluster",
+		Long: `Show the status of the standalone cluster: uptime, API server address, data size, disk pressure, and pod and Job counts.
 
 Exit codes:
-    0  it is running and answers
-    1  that could not be found out
+    0  it is running and responding
+    1  the status could not be read
     3  it is not running
-   69  it is running but does not answer, or is still starting`,
+   69  it is running but is not responding, or is still starting`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if o.Output != "" && o.Output != "json" {
-				return fmt.Errorf("--output %s: only json is known, and nothing for text", o.Output)
+				return fmt.Errorf("--output %s: use json, or omit the flag for text", o.Output)
 			}
 			return cobra.NoArgs(cmd, args)
 		},
@@ -92,8 +91,8 @@ Exit codes:
 			return run(cmd.Context(), o)
 		},
 	}
-	cmd.Flags().StringVarP(&o.Output, "output", "o", "", "json, or nothing for text")
-	cmd.Flags().DurationVar(&o.Timeout, "timeout", 5*time.Second, "how long to wait for an answer of the API server")
+	cmd.Flags().StringVarP(&o.Output, "output", "o", "", "Output format: json (default is text)")
+	cmd.Flags().DurationVar(&o.Timeout, "timeout", 5*time.Second, "How long to wait for the API server")
 	return cmd
 }
 
@@ -115,13 +114,13 @@ type Report struct {
 	Version   string           `json:"version,omitempty"`
 	Server    string           `json:"server,omitempty"`
 	Answers   bool             `json:"answers"`
-	Problem   string           `json:"problem,omitempty"` // why it does not answer
+	Problem   string           `json:"problem,omitempty"` // why it is not responding
 	DataDir   string           `json:"dataDir"`
 	DataBytes int64            `json:"dataBytes"`
 	// Kubeconfig is the path of the administrator's kubeconfig.
 	Kubeconfig string  `json:"kubeconfig,omitempty"`
 	Cluster    Cluster `json:"cluster,omitzero"`
-	Survivors  int     `json:"survivors,omitempty"` // pods that went on running when the plane stopped
+	Survivors  int     `json:"survivors,omitempty"` // pods that kept running when the cluster stopped
 }
 
 // Cluster is what the API server says of what is going on.
@@ -146,7 +145,7 @@ type Node struct {
 func Run(ctx context.Context, o *Options) error {
 	r, err := report(ctx, o)
 	if err != nil {
-		return fmt.Errorf("looking at the plane in %s: %w", o.Dir, err)
+		return fmt.Errorf("inspecting the cluster in %s: %w", o.Dir, err)
 	}
 	if o.Output == "json" {
 		encoder := json.NewEncoder(o.Streams.Out)
@@ -293,22 +292,22 @@ func (r *Report) print(w io.Writer, now time.Time) error {
 	}
 	switch {
 	case !r.Running && r.Phase == "":
-		row("plane", "not running; %s has not been used yet", r.DataDir)
+		row("cluster", "not running; %s has not been used yet", r.DataDir)
 		return table.Flush()
 	case !r.Running && r.Phase == standalone.Stopped:
-		row("plane", "not running")
+		row("cluster", "not running")
 	case !r.Running:
-		row("plane", "not running; the last run has not ended well (%s)", strings.ToLower(string(r.Phase)))
-		row("log", "%s may say why", standalone.Dir(r.DataDir).Log())
+		row("cluster", "not running; the last run did not shut down cleanly (%s)", strings.ToLower(string(r.Phase)))
+		row("log", "%s may have the cause", standalone.Dir(r.DataDir).Log())
 	case r.PID == 0:
-		row("plane", "running in a process that cannot be seen from here")
+		row("cluster", "running in a process that cannot be seen from here")
 	default:
-		row("plane", "running for %s, process %d", duration.HumanDuration(now.Sub(*r.Since)), r.PID)
+		row("cluster", "running for %s, process %d", duration.HumanDuration(now.Sub(*r.Since)), r.PID)
 	}
 	if r.Running {
-		answer := "answers"
+		answer := "is responding"
 		if !r.Answers {
-			answer = "does not answer: " + r.Problem
+			answer = "is not responding: " + r.Problem
 		}
 		row("API server", "%s %s", r.Server, answer)
 		row("kubeconfig", "%s", r.Kubeconfig)
@@ -318,7 +317,7 @@ func (r *Report) print(w io.Writer, now time.Time) error {
 		row("version", "%s", r.Version)
 	}
 	if r.Survivors > 0 && !r.Running {
-		row("pods", "%d went on running when it stopped", r.Survivors)
+		row("pods", "%d kept running when it stopped", r.Survivors)
 	}
 	if r.Answers {
 		for _, node := range r.Cluster.Nodes {
@@ -326,7 +325,7 @@ func (r *Report) print(w io.Writer, now time.Time) error {
 			if !node.Ready {
 				ready = "not ready"
 			}
-			row("node", "%s: %s, %s CPUs, %s, room for %s pods", node.Name, ready, node.CPU, node.Memory, node.Pods)
+			row("node", "%s: %s, %s CPUs, %s, up to %s pods", node.Name, ready, node.CPU, node.Memory, node.Pods)
 			if node.DiskPressure != "" {
 				row("disk", "DiskPressure: %s", node.DiskPressure)
 			}

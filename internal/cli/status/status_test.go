@@ -42,11 +42,11 @@ func TestStatusOfAPlaneThatDoesNotRun(t *testing.T) {
 		},
 		"stopped with pods that go on": {
 			files: map[string]string{"state.json": `{"phase": "Stopped", "survivors": 2}`},
-			want:  "plane  not running\ndata   50 B in DIR\npods   2 went on running when it stopped\n",
+			want:  "plane  not running\ndata   50 B in DIR\npods   2 kept running when it stopped\n",
 		},
 		"killed": {
 			files: map[string]string{"state.json": `{"phase": "Ready", "pid": 7}`},
-			want:  "plane  not running; the last run has not ended well (ready)\nlog    DIR/logs/drover.log may say why\ndata   42 B in DIR\n",
+			want:  "plane  not running; the last run did not shut down cleanly (ready)\nlog    DIR/logs/drover.log may have the cause\ndata   42 B in DIR\n",
 		},
 	}
 	for name, tc := range cases {
@@ -70,7 +70,7 @@ func TestStatusOfAPlaneThatDoesNotRun(t *testing.T) {
 			got, _ = run(t, dir, "json", nil)
 			var report Report
 			if err := json.Unmarshal([]byte(got), &report); err != nil || report.Running || report.Answers || report.DataDir != dir {
-				t.Errorf("JSON %s, error %v, want a plane that does not run in %s", got, err, dir)
+				t.Errorf("JSON %s, error %v, want a cluster that does not run in %s", got, err, dir)
 			}
 		})
 	}
@@ -104,11 +104,11 @@ pods        none
 jobs        none
 `,
 		},
-		"that does not answer": {
+		"that is not responding": {
 			change: func(r *Report) { r.Answers, r.Problem, r.Cluster = false, "connection refused", Cluster{} },
 			want: `
 plane       running for 5m, process 7
-API server  https://127.0.0.1:6443 does not answer: connection refused
+API server  https://127.0.0.1:6443 is not responding: connection refused
 kubeconfig  /d/kubeconfig
 data        1.5 MiB in /d
 `,
@@ -193,7 +193,7 @@ func TestCommandLine(t *testing.T) {
 	}{
 		"without flags":        {},
 		"as JSON":              {args: []string{"-o", "json"}},
-		"in an unknown format": {args: []string{"-o", "xml"}, want: "--output xml: only json is known, and nothing for text"},
+		"in an unknown format": {args: []string{"-o", "xml"}, want: "--output xml: use json, or omit the flag for text"},
 		"with an argument":     {args: []string{"x"}, want: `unknown command "x" for "status"`},
 	}
 	for name, tc := range cases {

@@ -28,7 +28,7 @@ type FailedError struct{ Code int }
 
 // Error names the exit code.
 func (e *FailedError) Error() string {
-	return fmt.Sprintf("the plane did not become ready (exit code %d)", e.Code)
+	return fmt.Sprintf("the cluster did not become ready (exit code %d)", e.Code)
 }
 
 // ExitCode returns what to exit with.
@@ -46,12 +46,12 @@ func detach(ctx context.Context, show io.Writer) error {
 	}
 	readyRead, readyWrite, err := os.Pipe()
 	if err != nil {
-		return fmt.Errorf("making a pipe: %w", err)
+		return fmt.Errorf("creating a pipe: %w", err)
 	}
 	defer func() { _ = readyRead.Close() }() // only read
 	sayRead, sayWrite, err := os.Pipe()
 	if err != nil {
-		return errors.Join(fmt.Errorf("making a pipe: %w", err), readyWrite.Close())
+		return errors.Join(fmt.Errorf("creating a pipe: %w", err), readyWrite.Close())
 	}
 	defer func() { _ = sayRead.Close() }() // only read
 
@@ -64,7 +64,7 @@ func detach(ctx context.Context, show io.Writer) error {
 	// The child has its own copies; these would keep the pipes open after its end.
 	err = errors.Join(err, readyWrite.Close(), sayWrite.Close())
 	if err != nil {
-		return fmt.Errorf("starting a plane in the background: %w", err)
+		return fmt.Errorf("starting a cluster in the background: %w", err)
 	}
 
 	said := make(chan struct{})
@@ -77,7 +77,7 @@ func detach(ctx context.Context, show io.Writer) error {
 
 	word, err := io.ReadAll(readyRead)
 	if err != nil {
-		return fmt.Errorf("waiting for the plane in the background: %w", err)
+		return fmt.Errorf("waiting for the cluster in the background: %w", err)
 	}
 	if string(word) == readyWord {
 		select {

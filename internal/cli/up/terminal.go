@@ -148,11 +148,11 @@ func (t *terminal) readyText(r standalone.Running) string {
 		return "drover " + there.Flags() + " " + args
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "\nReady after %.1fs: Kubernetes answers on %s.\n\n", time.Since(t.started).Seconds(), r.Server)
+	fmt.Fprintf(&b, "\nReady after %.1fs: the API server is at %s.\n\n", time.Since(t.started).Seconds(), r.Server)
 	fmt.Fprintf(&b, "  kubeconfig  %s\n  log         %s\n", r.Kubeconfig, r.Log)
 	fmt.Fprintf(&b, "  runtime     %s (%s)\n", r.Runtime, runtimes[r.Runtime])
 	if r.Ephemeral {
-		fmt.Fprintf(&b, "  ephemeral   %s is removed when the plane stops\n", r.Dir)
+		fmt.Fprintf(&b, "  ephemeral   %s is removed when the cluster stops\n", r.Dir)
 	}
 	where := "in another terminal"
 	if t.ready != nil {
@@ -179,7 +179,7 @@ func (t *terminal) letGoLocked(d standalone.Dir) {
 		err = errors.Join(unix.Dup3(int(file.Fd()), int(t.own.Fd()), unix.O_CLOEXEC), debug.SetCrashOutput(file, debug.CrashOptions{}))
 	}
 	if err != nil {
-		t.printLocked("Warning: what the plane has to say later is lost: %v\n", err)
+		t.printLocked("Warning: later output will be lost: %v\n", err)
 	} else {
 		_ = file.Close() // the copies stay open
 	}
@@ -191,7 +191,7 @@ func (t *terminal) letGoLocked(d standalone.Dir) {
 // Stopping implements standalone.Progress.
 func (t *terminal) Stopping() {
 	t.stop()
-	t.printf("\nStopping (a second Ctrl-C ends it at once)\n")
+	t.printf("\nStopping (a second Ctrl-C exits immediately)\n")
 }
 
 // Stopped implements standalone.Progress.
@@ -200,8 +200,8 @@ func (t *terminal) Stopped(survivors int) {
 	case 0:
 		t.printf("Stopped\n")
 	case 1:
-		t.printf("Stopped. 1 pod goes on running; the next \"drover up\" takes it on\n")
+		t.printf("Stopped. 1 pod keeps running; the next \"drover up\" adopts it\n")
 	default:
-		t.printf("Stopped. %d pods go on running; the next \"drover up\" takes them on\n", survivors)
+		t.printf("Stopped. %d pods keep running; the next \"drover up\" adopts them\n", survivors)
 	}
 }

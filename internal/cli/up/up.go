@@ -1,10 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package up is the command that runs a standalone plane, in the foreground or as a process of its own. It turns flags into
-// a configuration and tells the person at the terminal how the start goes; package standalone does the work. It does not
-// link what a plane is made of: main hands that in.
-//
-// Start reading at Run.
+// Package up implements "drover up", which runs a standalone cluster in the foreground or detached. It parses flags and prints
+// progress; package standalone does the work.
 package up
 
 import (
@@ -62,18 +59,19 @@ func NewCommand(
 	bind := "127.0.0.1"
 	cmd := &cobra.Command{
 		Use:   "up",
-		Short: "Run a Kubernetes plane on this machine",
-		Long: `Run a Kubernetes plane on this machine: etcd, kube-apiserver, kube-scheduler, the controllers for Jobs, CronJobs and
-Volcano Jobs, and a node that runs pods as processes. It needs no other software and leaves nothing outside its data
-directory. Stop it with Ctrl-C, SIGTERM or "drover down"; a second Ctrl-C ends it at once. Pods go on running while it is
-down, and the next start takes them on.
+		Short: "Start a standalone cluster on this machine",
+		Long: `Start a standalone cluster on this machine: etcd, kube-apiserver, kube-scheduler, the controllers for Jobs, CronJobs and
+Volcano Jobs, and one node. With --runtime=host, pods run this machine's programs and nothing else has to be installed.
+With --runtime=oci, pods run from their images, which needs crun or runc.
+
+Stop the cluster with Ctrl-C, SIGTERM or "drover down". Pods keep running while it is down, and the next start adopts them.
 
 Exit codes:
-    0  the plane was asked to stop and has stopped; with --detach: it is ready
+    0  the cluster stopped on request; with --detach: it is ready
     1  it could not start, or has failed`,
-		Example: `  drover up                      # in the foreground, with data that stays
+		Example: `  drover up                      # in the foreground, with persistent data
   drover up --detach             # in the background
-  drover up --ephemeral          # in a temporary directory that goes when it stops`,
+  drover up --ephemeral          # in a temporary directory that is removed on exit`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			dir, named, err := dataDir()
@@ -87,7 +85,7 @@ Exit codes:
 			if o.BindAddress = net.ParseIP(bind); o.BindAddress == nil {
 				return &standalone.Error{
 					Doing: "reading --bind-address", Err: fmt.Errorf("%q is not an IP address", bind),
-					Try: []string{"--bind-address 127.0.0.1 for this machine alone", "--bind-address 0.0.0.0 for everybody"},
+					Try: []string{"--bind-address 127.0.0.1 for local clients only", "--bind-address 0.0.0.0 for all interfaces"},
 				}
 			}
 			if err := (config.Controllers{Enabled: o.Controllers}).Validate(); err != nil {
@@ -103,17 +101,17 @@ Exit codes:
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&bind, "bind-address", bind, "IP address to listen on; anything but loopback lets other machines in")
-	flags.IntVar(&o.Port, "port", 0, "port of the API server (0: the one of the last start if it is free, else a free one)")
+	flags.StringVar(&bind, "bind-address", bind, "IP address to listen on; any address other than loopback accepts remote clients")
+	flags.IntVar(&o.Port, "port", 0, "API server port (0: the previous port if it is free, otherwise any free port)")
 	flags.BoolVar(&o.Ephemeral, "ephemeral", false,
-		"remove the data directory when the plane stops, and write to it without waiting for the disk; without --data-dir it is a temporary one")
-	flags.BoolVar(&o.Detach, "detach", false, "go on in the background, and return once the plane is ready")
+		"Skip fsync and remove the data directory on exit; without --data-dir, use a temporary directory")
+	flags.BoolVar(&o.Detach, "detach", false, "Run in the background, and return once the cluster is ready")
 	flags.Var(flag.NewMapStringBool(&o.FeatureGates), "feature-gates", "Kubernetes feature gates, as NAME=true,NAME=false")
 	flags.StringSliceVar(&o.Controllers, "controllers", []string{"*"},
-		"Drover's controllers to run, by name ("+strings.Join(config.ControllerNames, ", ")+"); * is all, -name takes one away, -* leaves all of them to a drover-controller beside the plane")
+		"Drover's controllers to run, by name ("+strings.Join(config.ControllerNames, ", ")+"); * enables all, -name disables one, -* leaves all to a separate drover-controller")
 	flags.StringVar(&o.Images, "images", "",
-		"table of what images stand for on this machine, in YAML; without it "+ImagesFile+" in the data directory, if it is there")
-	flags.IntVarP(&o.Verbosity, "v", "v", 0, "how much goes to the log file, 0 to 10")
+		"YAML file that maps images to programs for the host runtime; defaults to "+ImagesFile+" in the data directory, if present")
+	flags.IntVarP(&o.Verbosity, "v", "v", 0, "Log verbosity, 0 to 10")
 	node.addTo(flags)
 	return cmd
 }
@@ -182,7 +180,7 @@ func loadImages(file string) (image.Table, error) {
 	table, err := image.Load(file)
 	if err != nil {
 		return nil, &standalone.Error{
-			Doing: "starting the plane", Err: err,
+			Doing: "starting the cluster", Err: err,
 			Try: []string{"a file like this:  images: [{names: [team/tool], entrypoint: [/opt/tool/bin/tool]}]"},
 		}
 	}

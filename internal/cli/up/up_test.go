@@ -115,7 +115,7 @@ func TestReadySaysWhatToTryNext(t *testing.T) {
 	}{
 		"in the default directory": {
 			options: Options{DefaultDir: true},
-			want:    []string{"Kubernetes answers on https://127.0.0.1:6443", "kubeconfig  /d/kubeconfig", "\n  drover kubectl get nodes\n", "Ctrl-C stops it"},
+			want:    []string{"the API server is at https://127.0.0.1:6443", "kubeconfig  /d/kubeconfig", "\n  drover kubectl get nodes\n", "Ctrl-C stops it"},
 		},
 		"in another one": {
 			want: []string{"\n  drover --data-dir /d kubectl get nodes\n", "\n  export KUBECONFIG=/d/kubeconfig\n"},
@@ -158,7 +158,7 @@ func TestAStartThatTakesLongSaysThatItGoesOn(t *testing.T) {
 		time.Sleep(2 * quiet)
 		synctest.Wait()
 		if errOut.Len() != before {
-			t.Error("a plane that is ready is said to start")
+			t.Error("a cluster that is ready is said to start")
 		}
 	})
 }
@@ -166,8 +166,8 @@ func TestAStartThatTakesLongSaysThatItGoesOn(t *testing.T) {
 func TestStoppedCountsWhatGoesOn(t *testing.T) {
 	for count, want := range map[int]string{
 		0: "Stopped\n",
-		1: "Stopped. 1 pod goes on running; the next \"drover up\" takes it on\n",
-		2: "Stopped. 2 pods go on running; the next \"drover up\" takes them on\n",
+		1: "Stopped. 1 pod keeps running; the next \"drover up\" adopts it\n",
+		2: "Stopped. 2 pods keep running; the next \"drover up\" adopts them\n",
 	} {
 		streams, _, _, errOut := genericiooptions.NewTestIOStreams()
 		term, err := newTerminal(&Options{Streams: streams}, nil)

@@ -1,11 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package pki keeps the keys and certificates of a standalone plane in a directory: one certificate authority, what it
-// signed, and the key of service account tokens.
-//
-// It makes what is missing or damaged, renews what would soon expire or no longer fits the machine's addresses, and leaves
-// everything else alone. Every file is written beside its place and renamed into it, readable by its owner alone. It never
-// prints or returns a private key.
+// Package pki stores the CA, certificates and service account key of a standalone cluster. It creates missing or damaged files and
+// renews certificates that expire soon or lack an address. Files are written atomically with mode 0600.
 //
 // Start reading at Ensure.
 package pki
@@ -80,7 +76,7 @@ type Addresses struct {
 // A new authority replaces everything that the old one has signed.
 func Ensure(dir string, server, node Addresses, now time.Time) ([]string, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, fmt.Errorf("making the directory of keys: %w", err)
+		return nil, fmt.Errorf("creating the directory of keys: %w", err)
 	}
 	e := &ensurer{dir: dir, now: now}
 	if err := e.authority(); err != nil {
@@ -133,9 +129,9 @@ func (e *ensurer) authority() error {
 		e.ca = certs.KeyPair{Cert: cert, Key: key}
 		return nil
 	case err == nil:
-		e.note("the certificate authority expires on %s: made a new one", cert.NotAfter.Format(time.DateOnly))
+		e.note("the certificate authority expires on %s: created a new one", cert.NotAfter.Format(time.DateOnly))
 	case errors.As(err, new(damage)):
-		e.note("made a new certificate authority, because %v", err)
+		e.note("created a new certificate authority, because %v", err)
 	case !errors.Is(err, os.ErrNotExist):
 		return err
 	}
@@ -180,7 +176,7 @@ func (e *ensurer) unfit(l leaf) (string, error) {
 	case err != nil:
 		return "", err
 	case !signedBy(cert, e.ca.Cert):
-		return "another authority has signed it", nil
+		return "another CA signed it", nil
 	case !e.now.Add(renewBefore).Before(cert.NotAfter):
 		return "it expires on " + cert.NotAfter.Format(time.DateOnly), nil
 	case e.now.Before(cert.NotBefore):
@@ -221,13 +217,13 @@ func (e *ensurer) serviceAccount() error {
 	}
 	switch {
 	case errors.As(err, new(damage)):
-		e.note("made a new key for service account tokens, because %v; pods that hold a token must be started again", err)
+		e.note("created a new key for service account tokens, because %v; pods that hold a token must be started again", err)
 	case !errors.Is(err, os.ErrNotExist):
 		return err
 	}
 	key, err := keyutil.MakeEllipticPrivateKeyPEM()
 	if err != nil {
-		return fmt.Errorf("making the key of service account tokens: %w", err)
+		return fmt.Errorf("creating the key of service account tokens: %w", err)
 	}
 	return atomicfile.Write(path, key, 0o600)
 }

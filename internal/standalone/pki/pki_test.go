@@ -124,7 +124,7 @@ func TestEnsureChangesOnlyWhatItMust(t *testing.T) {
 		},
 		"everything but the token key when the authority expires": {
 			before: nothing, server: server, later: 3621 * day, rewrote: all,
-			said: []string{"authority expires on 2036-02-27: made a new one"},
+			said: []string{"authority expires on 2036-02-27: created a new one"},
 		},
 		"the server's when the machine has a new address": {
 			before: nothing, server: moved, later: day, rewrote: []string{"apiserver.crt"},
@@ -156,7 +156,7 @@ func TestEnsureChangesOnlyWhatItMust(t *testing.T) {
 		},
 		"everything but the token key when the authority's key is lost": {
 			before: remove("ca.key"), server: server, later: day, rewrote: all,
-			said: []string{"made a new certificate authority, because the key of "},
+			said: []string{"created a new certificate authority, because the key of "},
 		},
 		"the token key when it is damaged": {
 			before: garble("service-account.key"), server: server, later: day, rewrote: []string{"service-account.key"},

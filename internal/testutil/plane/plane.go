@@ -1,10 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package plane runs the built drover binary as a child process for tests: a whole plane, as users have it.
-//
-// Nothing here links a control plane, so tests that use it build in seconds. The binary must have been built before.
-//
-// Start reading at Start.
+// Package plane runs a standalone cluster for tests, as a child process of the built bin/drover. It does not link the control
+// plane, so tests that use it build in seconds.
 package plane
 
 import (
@@ -92,7 +89,7 @@ func Start(tb testing.TB, o Options) *Plane {
 	tb.Helper()
 	p := Launch(tb, o)
 	if err := p.waitReady(); err != nil {
-		tb.Fatalf("starting a plane: %v\n%s", err, p.Output())
+		tb.Fatalf("starting a cluster: %v\n%s", err, p.Output())
 	}
 	return p
 }
@@ -138,7 +135,7 @@ func Launch(tb testing.TB, o Options) *Plane {
 			return
 		}
 		if err := p.Stop(); err != nil {
-			tb.Errorf("stopping the plane: %v\n%s", err, p.Output())
+			tb.Errorf("stopping the cluster: %v\n%s", err, p.Output())
 		}
 	})
 	return p

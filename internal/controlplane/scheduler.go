@@ -16,6 +16,7 @@ import (
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/events"
 	"k8s.io/kubernetes/pkg/scheduler"
+	schedulerconfig "k8s.io/kubernetes/pkg/scheduler/apis/config"
 	"k8s.io/kubernetes/pkg/scheduler/apis/config/latest"
 )
 
@@ -51,9 +52,12 @@ func runScheduler(ctx context.Context, config *rest.Config, synced chan<- struct
 	broadcaster := events.NewBroadcaster(&events.EventSinkImpl{Interface: client.EventsV1()})
 	defer broadcaster.Shutdown()
 
-	// Jobs of Volcano name its scheduler. Their pods are scheduled like all others here.
+	// Volcano Jobs name the scheduler "volcano", which is a second profile here.
 	volcano := *defaults.Profiles[0].DeepCopy()
 	volcano.SchedulerName = volcanoScheduler
+	// Preempting single pods would break gangs. The gang controller preempts whole gangs for queues that opt in.
+	volcano.Plugins.MultiPoint.Enabled = slices.DeleteFunc(volcano.Plugins.MultiPoint.Enabled,
+		func(p schedulerconfig.Plugin) bool { return p.Name == "DefaultPreemption" })
 	profiles := append(slices.Clone(defaults.Profiles), volcano)
 
 	sched, err := scheduler.New(ctx, client, factory, dynamicFactory,

@@ -1,0 +1,20 @@
+#!/usr/bin/env bash
+# SPDX-License-Identifier: Apache-2.0
+# Builds a released commit from git history into bin/release-COMMIT/, for the upgrade tests.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+commit=${1:?usage: hack/build-release.sh COMMIT}
+out=bin/release-$commit
+[[ ! -d $out ]] || exit 0
+mkdir -p bin
+source=$(mktemp -d bin/.source.XXXXXX)
+trap 'rm -rf "$source"' EXIT
+git archive "$commit" | tar -x -C "$source"
+# While the release stores data through the same versions of Kubernetes and etcd, today's module file saves compiling them again.
+storage() { grep -oE '(k8s.io/kubernetes|go.etcd.io/[^ ]+) v[^ ]+' "$1" | sort; }
+if [[ $(storage go.mod) == "$(storage "$source/go.mod")" ]]; then
+	cp go.mod "$source"
+	cat go.sum >>"$source/go.sum"
+fi
+"$source/hack/build.sh" -mod=mod ./cmd/drover ./cmd/drover-controller
+mv "$source/bin" "$out"

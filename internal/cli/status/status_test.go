@@ -34,19 +34,19 @@ func TestStatusOfAPlaneThatDoesNotRun(t *testing.T) {
 		want  string
 	}{
 		"never used": {
-			want: "plane  not running; DIR has not been used yet\n",
+			want: "cluster  not running; DIR has not been used yet\n",
 		},
 		"stopped": {
 			files: map[string]string{"state.json": `{"phase": "Stopped", "version": "v1"}`},
-			want:  "plane    not running\ndata     51 B in DIR\nversion  v1\n",
+			want:  "cluster  not running\ndata     51 B in DIR\nversion  v1\n",
 		},
 		"stopped with pods that go on": {
 			files: map[string]string{"state.json": `{"phase": "Stopped", "survivors": 2}`},
-			want:  "plane  not running\ndata   50 B in DIR\npods   2 kept running when it stopped\n",
+			want:  "cluster  not running\ndata     50 B in DIR\npods     2 kept running when it stopped\n",
 		},
 		"killed": {
 			files: map[string]string{"state.json": `{"phase": "Ready", "pid": 7}`},
-			want:  "plane  not running; the last run did not shut down cleanly (ready)\nlog    DIR/logs/drover.log may have the cause\ndata   42 B in DIR\n",
+			want:  "cluster  not running; the last run did not shut down cleanly (ready)\nlog      DIR/logs/drover.log may have the cause\ndata     42 B in DIR\n",
 		},
 	}
 	for name, tc := range cases {
@@ -84,11 +84,11 @@ func TestPrintOfARunningPlane(t *testing.T) {
 	}{
 		"that answers": {
 			want: `
-plane       running for 5m, process 7
-API server  https://127.0.0.1:6443 answers
+cluster     running for 5m, process 7
+API server  https://127.0.0.1:6443 is responding
 kubeconfig  /d/kubeconfig
 data        1.5 MiB in /d
-node        m: ready, 2 CPUs, 4.0 GiB, room for 110 pods
+node        m: ready, 2 CPUs, 4.0 GiB, up to 110 pods
 pods        1 running, 2 pending
 jobs        1 active, 3 complete
 `,
@@ -96,8 +96,8 @@ jobs        1 active, 3 complete
 		"in which nothing happens": {
 			change: func(r *Report) { r.Cluster = Cluster{} },
 			want: `
-plane       running for 5m, process 7
-API server  https://127.0.0.1:6443 answers
+cluster     running for 5m, process 7
+API server  https://127.0.0.1:6443 is responding
 kubeconfig  /d/kubeconfig
 data        1.5 MiB in /d
 pods        none
@@ -107,7 +107,7 @@ jobs        none
 		"that is not responding": {
 			change: func(r *Report) { r.Answers, r.Problem, r.Cluster = false, "connection refused", Cluster{} },
 			want: `
-plane       running for 5m, process 7
+cluster     running for 5m, process 7
 API server  https://127.0.0.1:6443 is not responding: connection refused
 kubeconfig  /d/kubeconfig
 data        1.5 MiB in /d
@@ -116,8 +116,8 @@ data        1.5 MiB in /d
 		"of another container": {
 			change: func(r *Report) { r.PID = 0; r.Cluster = Cluster{} },
 			want: `
-plane       running in a process that cannot be seen from here
-API server  https://127.0.0.1:6443 answers
+cluster     running in a process that cannot be seen from here
+API server  https://127.0.0.1:6443 is responding
 kubeconfig  /d/kubeconfig
 data        1.5 MiB in /d
 pods        none

@@ -1,53 +1,53 @@
 # SPDX-License-Identifier: Apache-2.0
-# Every target works from a clean clone. The first build compiles Kubernetes and takes ten to fifteen minutes on two cores;
-# later ones take seconds. `make help` lists the targets.
+# Every target works from a clean clone. The first build compiles Kubernetes, which takes 10 to 15 minutes on two cores.
 
 .DEFAULT_GOAL := help
 SHELL := /bin/bash
 
-demo: build ## build, start a plane of its own, run the examples, show what came of them
+demo: build ## run the examples on a temporary standalone cluster
 	@hack/demo.sh
 
-test: ## everything that proves the product: unit tests with the race detector, then the real binary
+test: ## unit, integration and end-to-end tests
 	@hack/test.sh
 
-build: ## bin/drover and bin/drover-controller
-	@hack/build.sh ./cmd/drover ./cmd/drover-controller
+test-long: build ## slow suites: version matrix, real workloads, packages, Kubernetes' specs on the OCI runtime
+	@hack/test.sh long
+	@RUNTIME=oci hack/upstream-e2e.sh
 
-unit: ## tests that need no binary, with the race detector
-	@hack/test.sh unit
+build: ## build the binaries into bin/
+	@hack/build.sh ./cmd/...
 
-integration: build ## the built binary as a child process
-	@hack/test.sh integration
-
-e2e: build ## the binary as a user drives it
-	@hack/test.sh e2e
+unit integration e2e: ## one suite of make test
+	@hack/test.sh $@
 
 upstream-e2e: build ## Kubernetes' own Job and CronJob specs against `drover up`
 	@hack/upstream-e2e.sh
 
-differential: ## the same histories with upstream's controllers and with ours, compared
+differential: build ## run the same scenarios on upstream's controllers and on Drover's, and compare
 	@hack/differential.sh
 
-bench: build ## figures of the plane, and of our Job controller beside upstream's
+bench: build ## benchmarks, compared with upstream's controllers
 	@hack/bench.sh
 
-fuzz: ## a minute of random histories and inputs for each target
+fuzz: ## fuzz each target for a minute, and run the property tests with more seeds
 	@hack/fuzz.sh
 
-lint: ## vet, the linters of .golangci.yml, and formatting
+lint: ## the linters of .golangci.yml
 	@hack/lint.sh
 
-generate: ## write generated files anew
+generate: build ## regenerate CRDs, deep-copy code and the command reference
 	@go generate ./...
+	@hack/cli-reference.sh
 
-verify: ## fail if a generated file, the module file or the formatting is stale
+verify: ## fail if generated files, go.mod or formatting are stale
 	@hack/verify.sh
 
-clean: ## remove what was built
+clean: ## remove build output
 	@rm -rf bin dist
 
-help: ## this list
-	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+help: ## list the targets
+	@awk -F':.*## ' '/^[a-z0-9 -]+:.*## /{printf "  make %-22s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
-.PHONY: demo test build unit integration e2e upstream-e2e differential bench fuzz lint generate verify clean help
+-include hack/dist.mk
+
+.PHONY: demo test test-long build unit integration e2e upstream-e2e differential bench fuzz lint generate verify clean help

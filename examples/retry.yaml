@@ -1,4 +1,4 @@
-# Fails twice, then succeeds: the third pod finds what the first two have left behind. Each try waits longer than the one before.
+# The container fails twice and then succeeds; an emptyDir counts its attempts. Each restart waits longer than the previous one.
 apiVersion: batch/v1
 kind: Job
 metadata:

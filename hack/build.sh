@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: Apache-2.0
-# Builds the named commands into bin/, and shows that it moves: with nothing cached, Kubernetes takes ten to fifteen minutes.
+# Builds the named commands into bin/ (or OUT, with more LDFLAGS) and shows progress: with nothing cached, Kubernetes takes ten to fifteen minutes.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 command -v go >/dev/null || { echo "hack/build.sh: Go is not installed; Drover needs the version that go.mod names" >&2; exit 1; }
@@ -14,7 +14,7 @@ IFS=. read -r major minor _ <<<"${kubernetes#v}"
 stamp=k8s.io/component-base/version
 version="-X $stamp.gitVersion=$kubernetes -X $stamp.gitMajor=$major -X $stamp.gitMinor=$minor -X $stamp.gitCommit= -X $stamp.gitTreeState=clean"
 # Symbols for debuggers are left out: they double the size and most of the time that linking takes.
-go build -v -ldflags="-s -w $version" -o bin/ "$@" 2>"$list" &
+go build -v -ldflags="-s -w $version ${LDFLAGS:-}" -o "${OUT:-bin/}" "$@" 2>"$list" &
 build=$!
 # Go writes a line for each module that it fetches, and the name of each package that it compiles. The rest is what people must know.
 count() { grep -c -E "$1" "$list" || true; }
@@ -22,7 +22,7 @@ while kill -0 "$build" 2>/dev/null; do
 	sleep 1
 	elapsed=$((SECONDS - begin))
 	if ((elapsed >= 5 && elapsed % 5 == 0)); then
-		printf 'building: %d modules fetched, %d packages compiled, %dm%02ds (about 170 and 2,650 when nothing is cached)\n' \
+		printf 'building: %d modules fetched, %d packages compiled, %dm%02ds (about 220 and 2,900 when nothing is cached)\n' \
 			"$(count '^go: downloading ')" "$(count '^[^ ]+$')" $((elapsed / 60)) $((elapsed % 60)) >&2
 	fi
 done

@@ -11,4 +11,4 @@ for pkg in $(go list ./internal/... | grep -v /controlplane); do
 	done
 done
 echo "== random histories of Jobs"
-go test -count=1 -timeout 60m ./internal/controller -run WhateverHappens -seeds "${SEEDS:-5000}" -v
+go test -count=1 -timeout 60m ./internal/controller/{job,cronjob,vcjob} -run WhateverHappens -seeds "${SEEDS:-5000}" -v

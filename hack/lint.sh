@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: Apache-2.0
-# Runs go vet and the linters. The linter itself is built once, at the version that hack/tools/go.mod names.
+# Runs the linters, go vet among them. The linter itself is built once, at the version that hack/tools/go.mod names.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 tool=bin/golangci-lint
@@ -10,5 +10,4 @@ if [[ ! -x $tool || hack/tools/go.mod -nt $tool ]]; then
 	go build -modfile=hack/tools/go.mod -o $tool github.com/golangci/golangci-lint/v2/cmd/golangci-lint
 	touch $tool
 fi
-go vet ./...
 $tool run ./...

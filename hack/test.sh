@@ -1,45 +1,39 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: Apache-2.0
-# Runs the tests: all of them, or one kind of them (unit, integration, e2e). The fast ones come first, and a failure does not keep the
-# others from being run.
+# Runs test suites: unit, integration and e2e by default, or those that are named. Every package of the module belongs to exactly one
+# suite, or to `make differential`. A failed suite does not stop the others. Each suite ends with a list of its skipped tests, and leaves
+# its results in dist/test/.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-# Packages that link Kubernetes are tested through the built binary, and not with the race detector: it would compile
-# everything a second time.
-light() { go list ./... | grep -v -E '/internal/controlplane($|/)|/cmd/drover$|/test/'; }
+hack/need.sh gcc libc6-dev perl python3 runc busybox-static uidmap iproute2
 
-unit() {
-	echo "== unit tests, with the race detector"
-	light | xargs go test -race -count=1 -timeout 20m
+# These link the control plane or run the binary. The race detector would compile Kubernetes a second time.
+heavy='/internal/controlplane|/cmd/drover$|/test/'
+
+run() { # suite, arguments of go test
+	mkdir -p dist/test
+	go tool -modfile=hack/tools/go.mod gotestsum --format standard-quiet --jsonfile "dist/test/$1.json" -- -count=1 -vet=off "${@:2}"
 }
+build() { hack/build.sh ./cmd/...; }
 
-integration() {
-	echo "== integration tests, on the built binary"
-	go test -count=1 -timeout 30m ./test/integration/...
-}
+unit() { run unit -race -timeout 20m $(go list ./... | grep -v -E "$heavy"); }
+integration() { build && run integration -timeout 30m $(go list ./... | grep -E "$heavy" | grep -v -E '/test/(e2e|differential|long)'); }
+e2e() { build && run e2e -timeout 40m -parallel 8 ./test/e2e/...; } # most of these tests only wait
+long() { build && run long -timeout 120m -p 1 ./test/long/...; }
 
-e2e() {
-	echo "== end-to-end tests, on the built binary"
-	go test -count=1 -timeout 55m -parallel 6 ./test/e2e/... # most of them only wait
-}
-
-case "${1:-all}" in
-unit | integration | e2e) "$1" ;;
-all)
-	failed=()
-	unit || failed+=("unit tests")
-	hack/build.sh ./cmd/drover ./cmd/drover-controller
-	integration || failed+=("integration tests")
-	e2e || failed+=("end-to-end tests")
-	if ((${#failed[@]})); then
-		printf '== failed: %s\n' "${failed[@]}"
-		exit 1
+(($#)) || set -- unit integration e2e
+failed=()
+for suite; do
+	if [[ ! $suite =~ ^(unit|integration|e2e|long)$ ]]; then
+		echo "hack/test.sh: unknown suite $suite; use unit, integration, e2e or long" >&2
+		exit 2
 	fi
-	echo "== all tests have passed"
-	;;
-*)
-	echo "hack/test.sh: $1 is no kind of test; use unit, integration or e2e" >&2
-	exit 2
-	;;
-esac
+	echo "== $suite tests"
+	"$suite" || failed+=("$suite")
+done
+if ((${#failed[@]})); then
+	echo "== failed: ${failed[*]}"
+	exit 1
+fi
+echo "== passed: $*"

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package client reads and writes Volcano's kinds through client-go's generic typed clients. It decides nothing. Start reading at
-// New.
+// Package client provides typed clients and informers for the Volcano resources. Start reading at New.
 package client
 
 import (
@@ -128,8 +127,8 @@ func (c *Client) CreatePodGroup(ctx context.Context, g *scheduling.PodGroup) (*s
 	return &made, nil
 }
 
-// write sends an object of ours. Our types have no wrong fields to look for.
-func write(ctx context.Context, r *rest.Request, body runtime.Object) (*metav1.PartialObjectMetadata, error) {
+// write sends body and returns the stored metadata. Field validation is skipped, because the body comes from typed objects.
+func write(ctx context.Context, r *rest.Request, body any) (*metav1.PartialObjectMetadata, error) {
 	return partialmeta.Metadata(ctx, r.Param("fieldValidation", metav1.FieldValidationIgnore).Body(body))
 }
 

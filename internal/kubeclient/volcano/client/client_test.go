@@ -57,7 +57,7 @@ func TestRefusedWritesSayWhy(t *testing.T) {
 		status := refusal.Status()
 		status.TypeMeta = metav1.TypeMeta{APIVersion: "v1", Kind: "Status"}
 		c := answer(t, int(status.Code), &status)
-		_, storing := c.StoreJobStatus(t.Context(), &batch.Job{ObjectMeta: metav1.ObjectMeta{Namespace: "n", Name: "j"}})
+		_, storing := c.PatchJobStatus(t.Context(), &batch.Job{ObjectMeta: metav1.ObjectMeta{Namespace: "n", Name: "j"}}, &batch.JobStatus{})
 		_, creating := c.CreatePodGroup(t.Context(), &scheduling.PodGroup{ObjectMeta: metav1.ObjectMeta{Namespace: "n", Name: "j"}})
 		for _, err := range []error{storing, creating} {
 			if apierrors.ReasonForError(err) != status.Reason || err.Error() != status.Message {

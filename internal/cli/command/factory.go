@@ -13,6 +13,7 @@ import (
 	"k8s.io/client-go/rest"
 	"k8s.io/utils/clock"
 
+	"github.com/drover-dev/drover/internal/cli/printer"
 	"github.com/drover-dev/drover/internal/cli/target"
 )
 
@@ -25,7 +26,7 @@ type Streams = genericiooptions.IOStreams
 // Factory gives commands what they work with. Commands take everything from here, so that a test can hand them fakes.
 // What costs something is made at first use and once. It is safe for concurrent use after flags have been parsed.
 type Factory struct {
-	Streams Streams
+	Streams Streams // escapes control characters; see printer.Raw
 	Clock   clock.WithTickerAndDelayedExecution
 	Target  *target.Target
 	Version string // of drover, for the user agent; "" for a development build
@@ -40,7 +41,7 @@ type Factory struct {
 
 // NewFactory returns a factory that talks to the cluster of t. It contacts nobody.
 func NewFactory(streams Streams, t *target.Target) *Factory {
-	f := &Factory{Streams: streams, Clock: clock.RealClock{}, Target: t}
+	f := &Factory{Streams: printer.EscapeStreams(streams), Clock: clock.RealClock{}, Target: t}
 	f.cluster = sync.OnceValues(func() (*target.Cluster, error) {
 		cluster, err := t.Resolve()
 		if err != nil {

@@ -17,6 +17,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/duration"
 	"k8s.io/client-go/kubernetes"
 
+	"github.com/drover-dev/drover/internal/cli/printer"
 	"github.com/drover-dev/drover/internal/cli/workload"
 	"github.com/drover-dev/drover/internal/core/job"
 	"github.com/drover-dev/drover/internal/core/podstate"
@@ -61,7 +62,7 @@ func JobText(v JobView) string {
 	var b strings.Builder
 	j := v.Job
 	line := func(what, format string, args ...any) {
-		fmt.Fprintf(&b, "  %-9s %s\n", what, fmt.Sprintf(format, args...))
+		fmt.Fprintf(&b, "  %-9s %s\n", what, printer.Escape(fmt.Sprintf(format, args...)))
 	}
 	sum := workload.SummarizeJob(j)
 	fmt.Fprintf(&b, "%s is %s", j.Name, sum.Status)

@@ -27,6 +27,7 @@ import (
 	cmdutil "k8s.io/kubectl/pkg/cmd/util"
 
 	"github.com/drover-dev/drover/internal/cli/command"
+	"github.com/drover-dev/drover/internal/cli/printer"
 	"github.com/drover-dev/drover/internal/cli/target"
 )
 
@@ -83,16 +84,17 @@ func Run(_ context.Context, o *Options) (err error) {
 		panic(&command.Exit{Code: command.ExitCode(code)})
 	})
 	_, _ = logs.GlogSetter(kubectlcmd.GetLogVerbosity(args)) // as kubectl's own main does; "0" is always valid
+	streams := printer.RawStreams(f.Streams)                 // exec, cp and logs need the exact bytes and the terminal itself
 	kubectl := kubectlcmd.NewDefaultKubectlCommandWithArgs(kubectlcmd.KubectlOptions{
 		PluginHandler: kubectlcmd.NewDefaultPluginHandler(plugin.ValidPluginFilenamePrefixes),
 		Arguments:     append([]string{Name}, args...),
 		ConfigFlags:   configFlags(f),
-		IOStreams:     f.Streams,
+		IOStreams:     streams,
 	})
 	kubectl.SetArgs(args)
-	kubectl.SetIn(f.Streams.In)
-	kubectl.SetOut(f.Streams.Out)
-	kubectl.SetErr(f.Streams.ErrOut)
+	kubectl.SetIn(streams.In)
+	kubectl.SetOut(streams.Out)
+	kubectl.SetErr(streams.ErrOut)
 	if err := cli.RunNoErrOutput(kubectl); err != nil {
 		cmdutil.CheckErr(err)
 	}
@@ -109,7 +111,7 @@ func Knows(name string) bool {
 // fails and says so, instead of looking for one on localhost or around the pod in which the process runs.
 func configFlags(f *command.Factory) *genericclioptions.ConfigFlags {
 	flags := genericclioptions.NewConfigFlags(true).WithDeprecatedPasswordFlag().
-		WithDiscoveryBurst(300).WithDiscoveryQPS(50).WithWarningPrinter(f.Streams)
+		WithDiscoveryBurst(300).WithDiscoveryQPS(50).WithWarningPrinter(printer.RawStreams(f.Streams))
 	return flags.WithWrapConfigFn(func(c *rest.Config) *rest.Config {
 		chosen := target.Target{DataDir: f.Target.DataDir, Kubeconfig: *flags.KubeConfig, Context: *flags.Context}
 		if !chosen.IsPlane() || *flags.APIServer != "" {

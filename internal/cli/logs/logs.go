@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -38,12 +39,12 @@ type Options struct {
 	Factory    *command.Factory
 	Ref        workload.Ref
 	Follow     bool
-	Indexes    []int  // only pods of these completion indexes; empty means all
-	Container  string // "" for all regular ones
-	All        bool   // init containers, sidecars and earlier runs too
-	Failed     bool   // only what failed
-	FromStart  bool   // while following, earlier runs too: the work is new, and nothing of it was shown
-	Tail       int64  // lines from the end of each log; negative means all
+	Indexes    indexset.Set // only pods of these completion indexes; empty means all
+	Container  string       // "" for all regular ones
+	All        bool         // init containers, sidecars and earlier runs too
+	Failed     bool         // only what failed
+	FromStart  bool         // while following, earlier runs too: the work is new, and nothing of it was shown
+	Tail       int64        // lines from the end of each log; negative means all
 	Since      time.Duration
 	Timestamps bool
 	Prefix     *bool // nil: if there may be more than one log
@@ -119,7 +120,11 @@ func (o *Options) parse(args, indexes []string) error {
 		if !ok || set.Len() == 0 {
 			return command.Usagef("--index %q: write numbers from 0 on, like 3 or 1,4-7", text)
 		}
-		o.Indexes = slices.AppendSeq(o.Indexes, set.All)
+		set.Clip(math.MaxInt32) // no pod has a higher index
+		if set.Len() == 0 {
+			return command.Usagef("--index %q: indexes are below %d", text, math.MaxInt32)
+		}
+		o.Indexes.AddSet(&set)
 	}
 	return nil
 }
@@ -319,7 +324,7 @@ func (o *Options) nothing(object runtime.Object, pods []*corev1.Pod) error {
 		}
 		return problem
 	case len(chosen) == 0:
-		return fmt.Errorf("none of its pods has index %v", o.Indexes)
+		return fmt.Errorf("none of its pods has index [%s]", &o.Indexes)
 	case o.Container != "" && !hasContainer(chosen[0], o.Container):
 		return fmt.Errorf("its pods have no container %q", o.Container)
 	}

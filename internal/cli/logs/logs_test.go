@@ -25,6 +25,7 @@ import (
 	. "github.com/drover-dev/drover/internal/cli/clitest"
 	"github.com/drover-dev/drover/internal/cli/command"
 	"github.com/drover-dev/drover/internal/cli/workload"
+	"github.com/drover-dev/drover/internal/core/indexset"
 )
 
 // parse returns the options that a command line gives.
@@ -52,7 +53,8 @@ func TestFlags(t *testing.T) {
 	}{
 		"a name":          {args: []string{"pi"}, want: Options{Ref: ref, Tail: -1}},
 		"a type before":   {args: []string{"job", "pi"}, want: Options{Ref: ref, Tail: -1}},
-		"everything else": {args: []string{"job/pi", "-f", "--index", "1-2", "--index=5", "-c", "main", "--all", "--failed", "--tail", "0", "--since=1m", "--timestamps", "--prefix"}, want: Options{Ref: ref, Follow: true, Indexes: []int{1, 2, 5}, Container: "main", All: true, Failed: true, Since: time.Minute, Timestamps: true, Prefix: &yes}},
+		"everything else": {args: []string{"job/pi", "-f", "--index", "1-2", "--index=5", "-c", "main", "--all", "--failed", "--tail", "0", "--since=1m", "--timestamps", "--prefix"}, want: Options{Ref: ref, Follow: true, Indexes: indexset.Of(1, 2, 5), Container: "main", All: true, Failed: true, Since: time.Minute, Timestamps: true, Prefix: &yes}},
+		"a huge range":    {args: []string{"pi", "--index=0-2000000000"}, want: Options{Ref: ref, Tail: -1, Indexes: indexset.Range(0, 2_000_000_000)}},
 		"no prefix":       {args: []string{"pi", "--prefix=false"}, want: Options{Ref: ref, Tail: -1, Prefix: &no}},
 		"nobody":          {err: "logs takes one NAME or TYPE/NAME, but there are 0"},
 		"two":             {args: []string{"a", "b"}, err: "logs takes one NAME or TYPE/NAME, but there are 2"},
@@ -73,7 +75,7 @@ func TestFlags(t *testing.T) {
 				t.Fatalf("parsing: %v", err)
 			}
 			same := cmp.Comparer(func(a, b *workload.Kind) bool { return a.Name == b.Name })
-			if diff := cmp.Diff(&tc.want, got, cmpopts.IgnoreFields(Options{}, "Factory"), same); diff != "" {
+			if diff := cmp.Diff(&tc.want, got, cmpopts.IgnoreFields(Options{}, "Factory"), same, cmp.Comparer(func(a, b indexset.Set) bool { return a.Equal(&b) })); diff != "" {
 				t.Errorf("options (-want +got):\n%s", diff)
 			}
 		})

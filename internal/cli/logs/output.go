@@ -12,6 +12,7 @@ import (
 	"sync"
 
 	"github.com/drover-dev/drover/internal/cli/command"
+	"github.com/drover-dev/drover/internal/cli/printer"
 )
 
 // longestLine is how many bytes of a line are kept together. A longer one is broken, lest a pod that never ends its line
@@ -32,7 +33,8 @@ type output struct {
 }
 
 func newOutput(f *command.Factory, prefix bool) *output {
-	return &output{prefix: prefix, colour: f.Colour(f.Streams.Out), w: bufio.NewWriterSize(f.Streams.Out, 64<<10)}
+	raw := printer.Raw(f.Streams.Out)
+	return &output{prefix: prefix, colour: f.Colour(raw), w: bufio.NewWriterSize(raw, 64<<10)}
 }
 
 // colours are those that can be read on a dark and on a light ground.

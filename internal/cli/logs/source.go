@@ -47,11 +47,11 @@ func order(pod *corev1.Pod) int {
 
 // wants reports whether the pod is one of those asked for, whatever its state.
 func (o *Options) wants(pod *corev1.Pod) bool {
-	if len(o.Indexes) == 0 {
+	if o.Indexes.Len() == 0 {
 		return true
 	}
 	index, ok := workload.PodIndex(pod)
-	return ok && slices.Contains(o.Indexes, index)
+	return ok && o.Indexes.Has(index)
 }
 
 // containers returns the names of the containers asked for, in the order in which they start.

@@ -72,7 +72,10 @@ func (f *Flags) Printer() (printers.ResourcePrinter, error) {
 	if genericclioptions.IsNoCompatiblePrinterError(err) {
 		return nil, fmt.Errorf("unknown output format %q: known are %s", f.Format(), strings.Join(f.formats(), ", "))
 	}
-	return p, err
+	if err != nil {
+		return nil, err
+	}
+	return rawUnlessTerminal(p), nil
 }
 
 // List returns a list of objects of any kinds, as "kubectl get" prints it. Each gets its kind and version set.
@@ -123,7 +126,7 @@ func (t *Table) Row(cells ...string) {
 		if i > 0 {
 			_, _ = io.WriteString(t.w, "\t") // an error stays in the writer until Flush
 		}
-		_ = printers.WriteEscaped(t.w, cell)
+		_, _ = io.WriteString(t.w, Escape(cell))
 	}
 	_, _ = io.WriteString(t.w, "\n")
 }

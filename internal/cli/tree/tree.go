@@ -19,6 +19,7 @@ import (
 	"github.com/drover-dev/drover/internal/cli/command"
 	"github.com/drover-dev/drover/internal/cli/explain"
 	"github.com/drover-dev/drover/internal/cli/pick"
+	"github.com/drover-dev/drover/internal/cli/printer"
 	"github.com/drover-dev/drover/internal/cli/workload"
 	"github.com/drover-dev/drover/internal/core/podstate"
 	"github.com/drover-dev/drover/internal/core/vcjob"
@@ -105,7 +106,7 @@ func (n *node) write(b *strings.Builder, lead string) {
 		if i == len(n.below)-1 {
 			branch, next = "└─ ", "   "
 		}
-		b.WriteString(lead + branch + child.text + "\n")
+		b.WriteString(lead + branch + printer.Escape(child.text) + "\n")
 		child.write(b, lead+next)
 	}
 }

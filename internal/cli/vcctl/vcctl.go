@@ -17,8 +17,10 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
+	"k8s.io/klog/v2"
 
 	"github.com/drover-dev/drover/internal/cli/command"
+	"github.com/drover-dev/drover/internal/cli/printer"
 	"github.com/drover-dev/drover/internal/cli/target"
 	"github.com/drover-dev/drover/internal/kubeclient/volcano/client"
 )
@@ -59,6 +61,8 @@ func NewCommand(program string, env *Env) *cobra.Command {
 	}
 	cmd.SilenceErrors, cmd.SilenceUsage = true, true
 	cmd.CompletionOptions.DisableDefaultCmd = true
+	addLogFlags(cmd)
+	env.Streams = printer.EscapeStreams(env.Streams)
 	cmd.SetIn(env.Streams.In)
 	cmd.SetOut(env.Streams.Out)
 	cmd.SetErr(env.Streams.ErrOut)
@@ -116,6 +120,7 @@ func newLeaf(env *Env, use, short, doing string, run func(l *leaf, c *Cluster) e
 	l.Command = &cobra.Command{
 		Use: use, Short: short, Args: cobra.NoArgs, DisableFlagsInUseLine: true,
 		RunE: func(*cobra.Command, []string) error {
+			defer klog.Flush()
 			err := l.run(run)
 			if err != nil {
 				return fmt.Errorf("Failed to %s: %w", doing, err) //nolint:staticcheck // these words are Volcano's

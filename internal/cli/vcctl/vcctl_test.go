@@ -20,6 +20,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/rest"
+	"k8s.io/klog/v2"
 
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/apis/volcano/flow"
@@ -90,6 +91,9 @@ func TestFlagsAreThoseOfVolcano(t *testing.T) {
 			env, _ := testEnv(nil)
 			var got []string
 			find(t, env, path).Flags().VisitAll(func(f *pflag.Flag) {
+				if f.Hidden {
+					return
+				}
 				name := "--" + f.Name
 				if f.Shorthand != "" {
 					name += "/-" + f.Shorthand
@@ -361,5 +365,21 @@ b      ns             Running     60s
 	}
 	if _, err := jobFlows.describe(all[0], "xml"); err == nil {
 		t.Error("the format xml is known")
+	}
+}
+
+func TestToolsAcceptKlogFlags(t *testing.T) {
+	defer klog.CaptureState().Restore()
+	for _, line := range []string{"vcctl job list -v 4", "vcctl --v=4 queue list --logtostderr", "vjobs --skip_headers --skip-headers --log-flush-frequency=1s"} {
+		env, _ := testEnv(nil)
+		words := strings.Fields(line)
+		cmd := NewCommand(words[0], env)
+		cmd.SetArgs(words[1:])
+		if err := cmd.Execute(); err == nil || !strings.HasSuffix(err.Error(), ": no cluster") {
+			t.Errorf("%s: %v, want it to get as far as connecting", line, err)
+		}
+	}
+	if !klog.V(4).Enabled() {
+		t.Error("-v has no effect")
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/drover-dev/drover/internal/cli"
 	"github.com/drover-dev/drover/internal/cli/command"
 	"github.com/drover-dev/drover/internal/cli/down"
+	"github.com/drover-dev/drover/internal/cli/printer"
 	"github.com/drover-dev/drover/internal/cli/release"
 	"github.com/drover-dev/drover/internal/cli/status"
 	"github.com/drover-dev/drover/internal/cli/up"
@@ -32,7 +33,7 @@ func main() {
 		Version: version,
 		Plane: []func(*command.Factory) *cobra.Command{
 			func(f *command.Factory) *cobra.Command {
-				return up.NewCommand(f.Streams, version, func() (string, bool, error) {
+				return up.NewCommand(printer.RawStreams(f.Streams), version, func() (string, bool, error) {
 					dir, err := f.Target.PlaneDir()
 					return dir, f.Target.Named(), err
 				}, up.Run(parts()))

@@ -6,6 +6,7 @@ import (
 	"context"
 	"net"
 	"net/url"
+	"path/filepath"
 
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/apis/volcano/bus"
@@ -15,6 +16,7 @@ import (
 	"github.com/drover-dev/drover/internal/app/machine"
 	"github.com/drover-dev/drover/internal/config"
 	"github.com/drover-dev/drover/internal/controlplane"
+	"github.com/drover-dev/drover/internal/node/network"
 	"github.com/drover-dev/drover/internal/standalone"
 	"github.com/drover-dev/drover/internal/standalone/pki"
 )
@@ -47,6 +49,7 @@ func (b *builder) controlPlane(_ context.Context, env *standalone.Env) (standalo
 	return controlplane.New(controlplane.Config{
 		EtcdDir: env.Dir.Etcd(), EtcdSocket: env.Dir.EtcdSocket(), NoSync: env.Ephemeral,
 		Listener: env.Listener, ServiceCIDR: standalone.ServiceCIDR,
+		Runtime: env.Node.Runtime, Dial: network.Dialer(filepath.Join(env.Dir.Node(), "network")),
 		Certs: controlplane.Certs{
 			CA:         pki.CAPath(keys),
 			ServerCert: pki.Server.CertPath(keys), ServerKey: pki.Server.KeyPath(keys),
@@ -70,7 +73,7 @@ func node(_ context.Context, env *standalone.Env) (standalone.Part, error) {
 		Bind: env.BindIP, APIServer: server.Host,
 		Cert: pki.Node.CertPath(keys), Key: pki.Node.KeyPath(keys), CA: pki.CAPath(keys),
 		Client: pki.KubeletClientName, Images: env.Images,
-		Runtime: env.Node.Runtime, RegistryMirrors: env.Node.RegistryMirrors, ServiceCIDR: standalone.ServiceCIDR,
+		Runtime: env.Node.Runtime, ServiceCIDR: standalone.ServiceCIDR,
 		MaxLogBytes: env.Node.MaxLogBytes, PIDLimit: env.Node.PIDLimit,
 	},
 		env.ClientConfig(controlplane.NodeUserPrefix+env.NodeName, controlplane.NodesGroup),
@@ -78,12 +81,8 @@ func node(_ context.Context, env *standalone.Env) (standalone.Part, error) {
 }
 
 func (b *builder) controllers(_ context.Context, env *standalone.Env) (standalone.Part, error) {
-	gang := config.GangNative // the gate is on unless somebody has switched it off
-	if on, said := env.FeatureGates[config.GateGenericWorkload]; said && !on {
-		gang = config.GangNone
-	}
 	cfg := config.Controllers{
-		Manage: config.ManageAll, Enabled: env.Controllers, Gang: gang, EventsWait: true, Groups: env.FeatureGates[config.GateWorkloadWithJob],
+		Manage: config.ManageAll, Enabled: env.Controllers, Gang: gangBackend(env), EventsWait: true, Groups: env.FeatureGates[config.GateWorkloadWithJob],
 	}
 	cfg.InstallKinds = cfg.Runs("vcjob")
 	c, err := app.NewControllers(cfg, env.ClientConfig(controlplane.ControllersUser), env.Log)
@@ -99,6 +98,9 @@ func (b *builder) webhooks(ctx context.Context, env *standalone.Env) (standalone
 		return nothing{}, nil
 	}
 	cfg := config.Admission{Listen: net.JoinHostPort(env.BindIP.String(), "0"), KindsComing: true}
+	if (config.Controllers{Enabled: env.Controllers}).Runs("podgroup") {
+		cfg.Gang = gangBackend(env)
+	}
 	a, err := app.NewAdmission(cfg, env.ClientConfig(controlplane.ControllersUser), env.Log)
 	if err != nil {
 		return nil, err
@@ -114,6 +116,14 @@ func (b *builder) webhooks(ctx context.Context, env *standalone.Env) (standalone
 		close(b.volcano)
 	}()
 	return a, nil
+}
+
+// gangBackend is native unless the user has disabled kube-scheduler's gang scheduling.
+func gangBackend(env *standalone.Env) config.Gang {
+	if on, set := env.FeatureGates[config.GateGenericWorkload]; set && !on {
+		return config.GangNone
+	}
+	return config.GangNative
 }
 
 // nothing is a part that does nothing.

@@ -57,6 +57,8 @@ const (
 // Deps are what main hands in.
 type Deps struct {
 	Version string // shown by --version; "" for a development build
+	// Plugin is set for kubectl-drover, which selects the cluster by kubectl's rules.
+	Plugin bool
 	// Plane makes the commands that run and inspect the standalone plane. They are heavy, so main decides.
 	Plane []func(*command.Factory) *cobra.Command
 }
@@ -67,10 +69,9 @@ func MainAs(ctx context.Context, program string, args []string, streams command.
 	if root == nil {
 		return Main(ctx, args, streams, deps)
 	}
-	root.PersistentPreRun = func(*cobra.Command, []string) { command.QuietLibraries() }
 	root.SetArgs(append([]string{}, args...))
 	if err := withoutForeignFlags(root, func() error { return root.ExecuteContext(ctx) }); err != nil {
-		_, _ = fmt.Fprintln(streams.ErrOut, err) // there is nobody left to tell
+		_, _ = fmt.Fprintln(root.ErrOrStderr(), err)
 		return command.ExitFailed
 	}
 	return command.ExitOK
@@ -79,7 +80,7 @@ func MainAs(ctx context.Context, program string, args []string, streams command.
 // Main runs the command that args, without the name of the program, ask for, and returns the code with which to exit.
 // It returns early when ctx ends.
 func Main(ctx context.Context, args []string, streams command.Streams, deps Deps) command.ExitCode {
-	f := command.NewFactory(streams, &target.Target{})
+	f := command.NewFactory(streams, &target.Target{KubectlRules: deps.Plugin})
 	f.Version = deps.Version
 	root := NewRoot(f, deps)
 	err := withoutForeignFlags(root, func() error { return execute(ctx, f, root, args) })
@@ -104,7 +105,9 @@ func withoutForeignFlags(root *cobra.Command, do func() error) error {
 		if cmd.Name() != helpName { // which shows the flags of others
 			restore()
 		}
-		before(cmd, args)
+		if before != nil {
+			before(cmd, args)
+		}
 	}
 	return do()
 }
@@ -143,6 +146,10 @@ func NewRoot(f *command.Factory, deps Deps) *cobra.Command {
 			}
 		},
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	if deps.Plugin {
+		root.Annotations = map[string]string{cobra.CommandDisplayNameAnnotation: "kubectl " + Name}
+		root.Long = "Run and inspect Jobs, CronJobs and Volcano Jobs in the cluster of kubectl's current context."
 	}
 	root.SetIn(f.Streams.In)
 	root.SetOut(f.Streams.Out)

@@ -88,8 +88,7 @@ func serverOptions(c *Config) (*options.ServerRunOptions, error) {
 	o.GenericServerRunOptions.AdvertiseAddress = c.AdvertiseIP
 
 	o.ServiceClusterIPRanges = c.ServiceCIDR
-	// The kubernetes Service exists, but nothing on a standalone machine routes its address, so nobody keeps endpoints for
-	// it. Endpoints could not hold a loopback address anyway.
+	// The kubernetes Service has no endpoints, because these cannot hold a loopback address. The pod network routes it itself.
 	o.EndpointReconcilerType = string(reconcilers.NoneEndpointReconcilerType)
 	o.AllowPrivileged = true
 
@@ -133,6 +132,9 @@ func newAPIServer(ctx context.Context, c *Config, store *localStore, fail func(e
 	config, err := app.NewConfig(completed)
 	if err != nil {
 		return nil, fmt.Errorf("configuring kube-apiserver: %w", err)
+	}
+	if c.Dial != nil {
+		config.KubeAPIs.ControlPlane.ProxyTransport.DialContext = c.Dial
 	}
 	loopback := rest.CopyConfig(config.KubeAPIs.ControlPlane.Generic.LoopbackClientConfig)
 	loopback.QPS, loopback.Burst = -1, 0 // every client of this process is bounded by its workers

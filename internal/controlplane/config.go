@@ -3,6 +3,7 @@
 package controlplane
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -24,9 +25,14 @@ type Config struct {
 	Listener net.Listener
 	// AdvertiseIP is the address under which others reach the API server; nil: the one that Listener is bound to.
 	AdvertiseIP net.IP
-	// ServiceCIDR is the range from which Services get their addresses. Nothing routes them on a standalone machine.
+	// ServiceCIDR is the range from which Services get their addresses.
 	// "" means 10.96.0.0/12.
 	ServiceCIDR string
+
+	// Runtime is the node's default runtime: "host" or "oci"; "" means host.
+	Runtime string
+	// Dial connects to pods and Services, for webhooks and proxies; nil uses the machine's network.
+	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 
 	// Coming is closed once the API groups ComingGroups are served, which other parts of this process define; nil: there are none.
 	// Until then clients with a certificate wait for answers that would be others without them, and everybody for the list of schemas.

@@ -72,6 +72,7 @@ type controllers struct {
 	informer     *rest.Config // reads everything, as kube-controller-manager's informers do
 	ca           []byte
 	pods         int // finished pods to keep
+	podNetwork   bool
 
 	typed    informers.SharedInformerFactory
 	metadata metadatainformer.SharedInformerFactory
@@ -111,7 +112,8 @@ func (c *controllers) build(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("creating the metadata client: %w", err)
 	}
-	c.typed = informers.NewSharedInformerFactoryWithOptions(client, resync, informers.WithTransform(dropManagedFields))
+	c.typed = informers.NewSharedInformerFactoryWithOptions(client, resync,
+		informers.WithTransform(func(o any) (any, error) { return dropManagedFields(withRoutablePodIP(o)) }))
 	c.metadata = metadatainformer.NewSharedInformerFactoryWithOptions(metadataClient, resync,
 		metadatainformer.WithTransform(dropManagedFields))
 	c.started = make(chan struct{})
@@ -149,7 +151,7 @@ func (c *controllers) build(ctx context.Context) error {
 			return fmt.Errorf("building %s: %w", add.name, err)
 		}
 	}
-	return nil
+	return c.addEndpointControllers(c.podNetwork)
 }
 
 // watchKinds makes c.kinds follow the custom resource definitions.

@@ -272,6 +272,7 @@ func (p *Plane) start(ctx context.Context, client kubernetes.Interface, clients 
 			informer:     p.ClientConfig("system:kube-controller-manager"),
 			ca:           ca,
 			pods:         p.config.TerminatedPods,
+			podNetwork:   p.config.Runtime == "oci",
 		}
 		if err := runControllers(ctx, &c); err != nil {
 			p.fail(fmt.Errorf("running the controllers: %w", err))

@@ -542,7 +542,7 @@ func TestDisksThatCannotBeWrittenTo(t *testing.T) {
 		}
 		// The reserve lets the cluster start with no file removed, and no object is lost.
 		again := plane.Start(t, plane.Options{Dir: p.Dir, Durable: true})
-		if _, err := again.Client().CoreV1().ConfigMaps("default").Delete(t.Context(), "c-0", metav1.DeleteOptions{}); err != nil {
+		if err := again.Client().CoreV1().ConfigMaps("default").Delete(t.Context(), "c-0", metav1.DeleteOptions{}); err != nil {
 			t.Error(err)
 		}
 	})

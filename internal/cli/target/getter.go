@@ -71,7 +71,7 @@ func (g *Getter) ToRESTMapper() (meta.RESTMapper, error) {
 	return g.mapper, nil
 }
 
-// CacheDir returns where answers of the cluster may be remembered. A plane has its own place: planes come and go on the
+// CacheDir returns where answers of the cluster may be remembered. A cluster has its own place: planes come and go on the
 // same ports, so that a cache by address would show one the kinds of another.
 func (c *Cluster) CacheDir() string {
 	if c.DataDir != "" {
@@ -84,5 +84,5 @@ func (c *Cluster) CacheDir() string {
 	return filepath.Join(dir, "drover", url.PathEscape(c.Config.Host))
 }
 
-// PlaneCacheDir returns where clients remember answers of the plane with that data directory.
+// PlaneCacheDir returns where clients remember answers of the cluster with that data directory.
 func PlaneCacheDir(dataDir string) string { return filepath.Join(dataDir, "run", "cache") }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package target decides which cluster a command talks to: the standalone plane of a data directory by default, any
+// Package target decides which cluster a command talks to: the standalone cluster of a data directory by default, any
 // cluster when --kubeconfig or --context say so. It never falls back from one to the other, and does not look at
 // $KUBECONFIG or ~/.kube/config unless one of these two flags is given. Start reading at Target.Resolve.
 package target
@@ -26,13 +26,13 @@ import (
 // DataDirEnv names the environment variable that holds the data directory when --data-dir is not given.
 const DataDirEnv = "DROVER_DATA_DIR"
 
-// KubeconfigName is the name of the administrator's kubeconfig in a plane's data directory. The plane writes it once
+// KubeconfigName is the name of the administrator's kubeconfig in a cluster's data directory. The cluster writes it once
 // it is ready.
 const KubeconfigName = "kubeconfig"
 
 // Target is the user's choice of a cluster and a namespace, bound to flags.
 type Target struct {
-	DataDir    string // of the standalone plane; "" for the default
+	DataDir    string // of the standalone cluster; "" for the default
 	Kubeconfig string // of another cluster; "" for none
 	Context    string // in the kubeconfig; "" for its current one
 	Namespace  string // "" for the one of the context, else "default"
@@ -49,9 +49,9 @@ func (t *Target) AddFlags(flags *pflag.FlagSet) {
 		return
 	}
 	flags.StringVar(&t.DataDir, "data-dir", t.DataDir,
-		"data directory of the standalone plane (default $"+DataDirEnv+", else /var/lib/drover for root, else $XDG_STATE_HOME/drover or ~/.local/state/drover)")
-	flags.StringVar(&t.Kubeconfig, "kubeconfig", t.Kubeconfig, "talk to the cluster of this kubeconfig instead of the standalone plane")
-	flags.StringVar(&t.Context, "context", t.Context, "talk to the cluster of this context, found by kubectl's rules, instead of the standalone plane")
+		"data directory of the standalone cluster (default $"+DataDirEnv+", else /var/lib/drover for root, else $XDG_STATE_HOME/drover or ~/.local/state/drover)")
+	flags.StringVar(&t.Kubeconfig, "kubeconfig", t.Kubeconfig, "talk to the cluster of this kubeconfig instead of the standalone cluster")
+	flags.StringVar(&t.Context, "context", t.Context, "talk to the cluster of this context, found by kubectl's rules, instead of the standalone cluster")
 }
 
 // Flags returns the flags that make the same choice, ready for a shell: "--data-dir /tmp/d -n batch", or "".
@@ -65,11 +65,11 @@ func (t *Target) Flags() string {
 	return strings.Join(flags, " ")
 }
 
-// IsPlane reports whether the choice is the standalone plane.
+// IsPlane reports whether the choice is the standalone cluster.
 func (t *Target) IsPlane() bool { return !t.KubectlRules && t.Kubeconfig == "" && t.Context == "" }
 
-// ErrTwoTargets says that the flags name both the standalone plane and another cluster.
-var ErrTwoTargets = errors.New("--data-dir means the standalone plane, --kubeconfig and --context another cluster: give one or the other")
+// ErrTwoTargets says that the flags name both the standalone cluster and another cluster.
+var ErrTwoTargets = errors.New("--data-dir means the standalone cluster, --kubeconfig and --context another cluster: give one or the other")
 
 // Cluster is a resolved Target: everything needed to talk to it. Nothing has been sent to it yet.
 type Cluster struct {
@@ -77,11 +77,11 @@ type Cluster struct {
 	Loader    clientcmd.ClientConfig // what Config was made from
 	Namespace string
 	Explicit  bool   // the namespace was given on the command line
-	DataDir   string // of the standalone plane; "" when the cluster is another one
+	DataDir   string // of the standalone cluster; "" when the cluster is another one
 	Source    string // the kubeconfig in words, for messages
 }
 
-// Resolve finds and reads the kubeconfig of the choice. It contacts nobody. When no plane has left a kubeconfig in the
+// Resolve finds and reads the kubeconfig of the choice. It contacts nobody. When no cluster has left a kubeconfig in the
 // data directory, the error is a *NoPlaneError; when the flags contradict each other, it is ErrTwoTargets.
 func (t *Target) Resolve() (*Cluster, error) {
 	if t.DataDir != "" && !t.IsPlane() {
@@ -137,15 +137,15 @@ func (t *Target) Resolve() (*Cluster, error) {
 	}
 	// A command sends a handful of requests; API Priority and Fairness protects the server, so nothing is held back here.
 	cluster.Config.QPS = -1
-	// Compressing costs the plane more than loopback gains from it.
+	// Compressing costs the cluster more than loopback gains from it.
 	cluster.Config.DisableCompression = cluster.Config.DisableCompression || cluster.DataDir != ""
 	return &cluster, nil
 }
 
-// ErrNoPlaneMeant says that a command that is about the standalone plane was given another cluster.
-var ErrNoPlaneMeant = errors.New("this is about the standalone plane on this machine, but --kubeconfig or --context names another cluster: leave them out")
+// ErrNoPlaneMeant says that a command that is about the standalone cluster was given another cluster.
+var ErrNoPlaneMeant = errors.New("this is about the standalone cluster on this machine, but --kubeconfig or --context names another cluster: leave them out")
 
-// PlaneDir returns the data directory of the standalone plane: the flag's, else the environment's, else the default. The
+// PlaneDir returns the data directory of the standalone cluster: the flag's, else the environment's, else the default. The
 // error is ErrNoPlaneMeant if the choice is another cluster.
 func (t *Target) PlaneDir() (string, error) {
 	if !t.IsPlane() {
@@ -160,7 +160,7 @@ func (t *Target) PlaneDir() (string, error) {
 	return DefaultDataDir(os.Geteuid(), os.Getenv)
 }
 
-// Named reports whether the user has named the data directory of the plane, by flag or environment.
+// Named reports whether the user has named the data directory of the cluster, by flag or environment.
 func (t *Target) Named() bool { return t.DataDir != "" || os.Getenv(DataDirEnv) != "" }
 
 // DefaultDataDir returns the data directory of a user without one of their own choosing: /var/lib/drover for root,
@@ -179,7 +179,7 @@ func DefaultDataDir(uid int, getenv func(string) string) (string, error) {
 	return "", fmt.Errorf("finding the data directory: neither --data-dir, $%s, $XDG_STATE_HOME nor $HOME is set", DataDirEnv)
 }
 
-// NoPlaneError says that a data directory holds no usable kubeconfig, so no plane is running there, or not ours.
+// NoPlaneError says that a data directory holds no usable kubeconfig, so no cluster is running there, or not ours.
 type NoPlaneError struct {
 	DataDir string
 	Err     error // why the kubeconfig could not be read
@@ -189,11 +189,11 @@ type NoPlaneError struct {
 func (e *NoPlaneError) Error() string {
 	switch {
 	case errors.Is(e.Err, fs.ErrNotExist):
-		return fmt.Sprintf("no plane is running with data directory %s", e.DataDir)
+		return fmt.Sprintf("no cluster is running with data directory %s", e.DataDir)
 	case errors.Is(e.Err, fs.ErrPermission):
-		return fmt.Sprintf("the plane with data directory %s belongs to another user", e.DataDir)
+		return fmt.Sprintf("the cluster with data directory %s belongs to another user", e.DataDir)
 	default:
-		return fmt.Sprintf("reading the kubeconfig of the plane with data directory %s: %v", e.DataDir, e.Err)
+		return fmt.Sprintf("reading the kubeconfig of the cluster with data directory %s: %v", e.DataDir, e.Err)
 	}
 }
 

@@ -69,7 +69,7 @@ func TestResolve(t *testing.T) {
 		namespace string
 		err       string
 	}{
-		"the standalone plane is the default, not $KUBECONFIG": {
+		"the standalone cluster is the default, not $KUBECONFIG": {
 			Target{}, "https://env-plane:1", "default", "",
 		},
 		"--data-dir outweighs the environment": {
@@ -87,8 +87,8 @@ func TestResolve(t *testing.T) {
 		"--context belongs to --kubeconfig if that is given": {
 			Target{Kubeconfig: kubeconfig, Context: "ambient"}, "", "", `there is no context "ambient" in ` + kubeconfig + `, only ["other"]`,
 		},
-		"no plane is never another cluster": {
-			Target{DataDir: filepath.Join(plane, "none")}, "", "", "no plane is running with data directory " + plane + "/none",
+		"no cluster is never another cluster": {
+			Target{DataDir: filepath.Join(plane, "none")}, "", "", "no cluster is running with data directory " + plane + "/none",
 		},
 		"no kubeconfig is never another cluster": {
 			Target{Kubeconfig: filepath.Join(plane, "none")}, "", "", "no such file or directory",
@@ -96,7 +96,7 @@ func TestResolve(t *testing.T) {
 		"an empty kubeconfig is not the cluster around us": {
 			Target{Kubeconfig: os.DevNull}, "", "", "no configuration has been provided",
 		},
-		"a plane and another cluster at once": {
+		"a cluster and another cluster at once": {
 			Target{DataDir: plane, Context: "ambient"}, "", "", ErrTwoTargets.Error(),
 		},
 	}
@@ -124,10 +124,10 @@ func TestNoPlaneErrorSaysWhatIsWrong(t *testing.T) {
 		err  error
 		want string
 	}{
-		"nothing there":   {fs.ErrNotExist, "no plane is running with data directory /d"},
-		"not for us":      {fs.ErrPermission, "the plane with data directory /d belongs to another user"},
-		"cannot be read":  {errors.New("input/output error"), "reading the kubeconfig of the plane with data directory /d: input/output error"},
-		"a wrapped cause": {fmt.Errorf("open: %w", fs.ErrNotExist), "no plane is running with data directory /d"},
+		"nothing there":   {fs.ErrNotExist, "no cluster is running with data directory /d"},
+		"not for us":      {fs.ErrPermission, "the cluster with data directory /d belongs to another user"},
+		"cannot be read":  {errors.New("input/output error"), "reading the kubeconfig of the cluster with data directory /d: input/output error"},
+		"a wrapped cause": {fmt.Errorf("open: %w", fs.ErrNotExist), "no cluster is running with data directory /d"},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -141,7 +141,7 @@ func TestNoPlaneErrorSaysWhatIsWrong(t *testing.T) {
 func TestThePlaneIsNotTakenForAnotherCluster(t *testing.T) {
 	for _, elsewhere := range []Target{{Kubeconfig: "prod"}, {Context: "prod"}, {Context: "prod", DataDir: "/d"}} {
 		if dir, err := elsewhere.PlaneDir(); !errors.Is(err, ErrNoPlaneMeant) {
-			t.Errorf("%+v is the plane in %q, %v", elsewhere, dir, err)
+			t.Errorf("%+v is the cluster in %q, %v", elsewhere, dir, err)
 		}
 	}
 }

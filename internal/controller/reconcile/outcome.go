@@ -3,45 +3,85 @@
 package reconcile
 
 import (
+	"errors"
+	"net/http"
+	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// outcome is what is known of a write after its answer.
-type outcome int
+// Outcome is what the response to a write reveals about its effect.
+type Outcome int
 
+// The outcomes of a write.
 const (
-	done    outcome = iota // the API server has done it
-	Refused                // it has not, and said so
-	Unknown                // the answer was lost, or does not tell
+	Applied  Outcome = iota
+	Rejected         // nothing was stored
+	Unknown          // it may have been stored: read the object to find out
 )
 
-// OutcomeOf tells from the error of a write what has become of it.
-func OutcomeOf(err error) outcome {
-	switch {
-	case err == nil:
-		return done
-	case isWebhookFailure(err): // webhooks are asked before anything is stored
-		return Refused
-	case apierrors.IsTimeout(err), apierrors.IsServerTimeout(err), apierrors.IsInternalError(err), apierrors.IsUnexpectedServerError(err):
+// OutcomeOf classifies the error of a write by its HTTP code. The status reason is not used, because it is optional
+// and admission webhooks often omit it.
+func OutcomeOf(err error) Outcome {
+	if err == nil {
+		return Applied
+	}
+	switch s := statusOf(err); {
+	case isWebhookDenial(s), isWebhookFailure(s): // admission runs before storage
+		return Rejected
+	case s.Code == http.StatusRequestTimeout, s.Code == statusClientClosedRequest: // from a proxy, mid-request
 		return Unknown
-	case apierrors.IsServiceUnavailable(err): // proxies also say so when they have lost the API server in the middle of a request
-		return Unknown
-	case apierrors.ReasonForError(err) != "":
-		return Refused
+	case s.Code >= http.StatusBadRequest && s.Code < http.StatusInternalServerError:
+		return Rejected
 	}
 	return Unknown
 }
 
-// isWebhookFailure reports whether the API server could not ask a webhook, which it says as if it had failed itself: "Internal error
-// occurred: failed calling webhook …".
-func isWebhookFailure(err error) bool {
-	return apierrors.IsInternalError(err) && strings.Contains(err.Error(), "failed calling webhook")
+// IsTransient reports whether the same request may succeed shortly: the response was lost, the server is overloaded
+// or failing, or a webhook was unreachable.
+func IsTransient(err error) bool {
+	s := statusOf(err)
+	return OutcomeOf(err) == Unknown || s.Code == http.StatusTooManyRequests || isWebhookFailure(s)
 }
 
-// IsNamespaceEnding reports whether a creation was refused because its namespace is being deleted.
-func IsNamespaceEnding(err error) bool {
+// IsGone reports whether a write with a UID precondition failed because its object was deleted or replaced. A stale
+// UID yields 409 for a delete or update, but 422 for a patch. A stale resource version also yields 409.
+func IsGone(err error) bool {
+	switch s := statusOf(err); {
+	case isWebhookDenial(s):
+		return false
+	case s.Code == http.StatusUnprocessableEntity:
+		return s.Details != nil && slices.ContainsFunc(s.Details.Causes, func(c metav1.StatusCause) bool { return c.Field == "metadata.uid" })
+	default:
+		return s.Code == http.StatusNotFound || s.Code == http.StatusConflict
+	}
+}
+
+// IsNamespaceTerminating reports whether a create was rejected because its namespace is being deleted.
+func IsNamespaceTerminating(err error) bool {
 	return apierrors.HasStatusCause(err, corev1.NamespaceTerminatingCause)
+}
+
+const statusClientClosedRequest = 499
+
+// statusOf returns the API status in err, or one with code 0 if there was no response.
+func statusOf(err error) metav1.Status {
+	var status apierrors.APIStatus
+	if errors.As(err, &status) {
+		return status.Status()
+	}
+	return metav1.Status{}
+}
+
+// isWebhookDenial has to match the API server's message, because a webhook can deny with any code from 400 up.
+func isWebhookDenial(s metav1.Status) bool {
+	return strings.HasPrefix(s.Message, "admission webhook ") && strings.Contains(s.Message, " denied the request")
+}
+
+// isWebhookFailure recognizes an unreachable webhook, which the API server reports as its own internal error.
+func isWebhookFailure(s metav1.Status) bool {
+	return s.Code == http.StatusInternalServerError && strings.Contains(s.Message, "failed calling webhook")
 }

@@ -4,39 +4,61 @@ package reconcile
 
 import (
 	"errors"
+	"fmt"
 	"net/http"
 	"testing"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/util/validation/field"
 )
 
-func TestWhatIsKnownOfAWriteFollowsFromItsAnswer(t *testing.T) {
+func TestErrorsAreClassifiedByHTTPCode(t *testing.T) {
 	pods := schema.GroupResource{Resource: "pods"}
-	answered := func(code int) error {
+	proxy := func(code int) error {
 		return apierrors.NewGenericServerResponse(code, http.MethodPost, pods, "p", "", 0, true)
 	}
-	cases := map[string]struct {
-		err  error
-		want outcome
-	}{
-		"no error means that it is done":                                 {nil, done},
-		"a lost connection tells nothing":                                {errors.New("connection reset by peer"), Unknown},
-		"an error within the API server tells nothing":                   {apierrors.NewInternalError(errors.New("etcd")), Unknown},
-		"a webhook that cannot be asked keeps anything from being done":  {apierrors.NewInternalError(errors.New(`failed calling webhook "a.example.com": failed to call webhook: Post "https://a.b.svc:443/": connection refused`)), Refused},
-		"a timeout of the API server tells nothing":                      {apierrors.NewServerTimeout(pods, "create", 1), Unknown},
-		"a proxy that has lost the API server tells nothing":             {answered(http.StatusBadGateway), Unknown},
-		"a proxy that does not reach the API server any more, neither":   {answered(http.StatusServiceUnavailable), Unknown},
-		"a proxy that has waited too long tells nothing":                 {answered(http.StatusGatewayTimeout), Unknown},
-		"an API server without a storage tells nothing":                  {apierrors.NewServiceUnavailable("no etcd"), Unknown},
-		"who is asked to come again later knows that nothing was done":   {apierrors.NewTooManyRequests("busy", 1), Refused},
-		"who may not do it knows that nothing was done":                  {apierrors.NewForbidden(pods, "p", errors.New("quota")), Refused},
-		"who has tried to do it twice knows that this one was not taken": {apierrors.NewAlreadyExists(pods, "p"), Refused},
+	denial := func(code int32) error {
+		return &apierrors.StatusError{ErrStatus: metav1.Status{Code: code, Message: `admission webhook "a.example.com" denied the request: no`}}
 	}
-	for name, tc := range cases {
+	invalid := func(name string) error {
+		return apierrors.NewInvalid(schema.GroupKind{Kind: "Pod"}, "p", field.ErrorList{field.Invalid(field.NewPath("metadata", name), "x", "no")})
+	}
+	type class struct {
+		outcome         Outcome
+		transient, gone bool
+	}
+	unknown, rejected := class{outcome: Unknown, transient: true}, class{outcome: Rejected}
+	gone, busy := class{outcome: Rejected, gone: true}, class{outcome: Rejected, transient: true}
+	for name, tc := range map[string]struct {
+		err  error
+		want class
+	}{
+		"success":                 {nil, class{outcome: Applied}},
+		"lost connection":         {errors.New("connection reset by peer"), unknown},
+		"internal error":          {apierrors.NewInternalError(errors.New("etcd")), unknown},
+		"server timeout":          {apierrors.NewServerTimeout(pods, "create", 1), unknown},
+		"408 from a proxy":        {proxy(408), unknown},
+		"502 from a proxy":        {proxy(502), unknown},
+		"503 from a proxy":        {proxy(503), unknown},
+		"504 from a proxy":        {proxy(504), unknown},
+		"413 from a proxy":        {proxy(413), rejected},
+		"unreachable webhook":     {apierrors.NewInternalError(errors.New(`failed calling webhook "a.example.com": EOF`)), busy},
+		"throttled":               {apierrors.NewTooManyRequests("busy", 1), busy},
+		"over quota":              {apierrors.NewForbidden(pods, "p", errors.New("quota")), rejected},
+		"400 without a reason":    {&apierrors.StatusError{ErrStatus: metav1.Status{Code: 400}}, rejected},
+		"wrapped denial":          {fmt.Errorf("creating: %w", denial(400)), rejected},
+		"denial with code 409":    {denial(409), rejected},
+		"denial with code 500":    {denial(500), rejected},
+		"not found":               {apierrors.NewNotFound(pods, "p"), gone},
+		"delete with a stale UID": {apierrors.NewConflict(pods, "p", errors.New("UID")), gone},
+		"patch with a stale UID":  {invalid("uid"), gone},
+		"other invalid field":     {invalid("labels"), rejected},
+	} {
 		t.Run(name, func(t *testing.T) {
-			if got := OutcomeOf(tc.err); got != tc.want {
-				t.Errorf("outcome %d, want %d", got, tc.want)
+			if got := (class{OutcomeOf(tc.err), IsTransient(tc.err), IsGone(tc.err)}); got != tc.want {
+				t.Errorf("got %+v, want %+v", got, tc.want)
 			}
 		})
 	}

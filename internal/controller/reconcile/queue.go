@@ -152,3 +152,12 @@ func (t *twoClasses) Pop() string {
 	t.prompt = t.prompt[1:]
 	return key
 }
+
+// Former names, kept until their callers have moved.
+const (
+	Refused            = Rejected
+	LongestRefusalWait = MaxRejectionBackoff
+)
+
+// IsNamespaceEnding is the former name of IsNamespaceTerminating.
+func IsNamespaceEnding(err error) bool { return IsNamespaceTerminating(err) }

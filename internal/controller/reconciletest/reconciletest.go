@@ -8,18 +8,22 @@ import (
 	"time"
 
 	clocktesting "k8s.io/utils/clock/testing"
+
+	"github.com/drover-dev/drover/internal/controller/reconcile"
 )
 
-var Update = flag.Bool("update", false, "rewrite the golden files")
-
+// Flags of the golden and property tests.
 var (
+	Update    = flag.Bool("update", false, "rewrite the golden files")
 	SeedFlag  = flag.Uint64("seed", 0, "run only this seed of the property tests")
 	SeedsFlag = flag.Uint64("seeds", 400, "how many seeds the property tests run")
 	StepsFlag = flag.Int("steps", 600, "how many steps each seed takes")
 )
 
+// Start is the initial time of simulated clusters.
 var Start = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
+// Must fails the test if err is not nil.
 func Must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
@@ -27,41 +31,60 @@ func Must(t *testing.T, err error) {
 	}
 }
 
-// ManualQueue is a keyQueue that is worked off by hand.
+// ManualQueue is a reconcile.Queue that a test drains with Pop. It ignores priorities and keeps only the earliest
+// time of each key, so a sync that forgets to set its timer again fails the test.
 type ManualQueue struct {
 	Clock *clocktesting.FakeClock
 	Due   map[string]time.Time
 	Tries map[string]int
 }
 
-func (q *ManualQueue) add(key string, at time.Time) {
+// NewManualQueue returns an empty queue.
+func NewManualQueue(c *clocktesting.FakeClock) *ManualQueue {
+	return &ManualQueue{Clock: c, Due: map[string]time.Time{}, Tries: map[string]int{}}
+}
+
+// Add implements reconcile.Queue.
+func (q *ManualQueue) Add(key string) { q.AddAfter(key, 0) }
+
+// AddAfter implements reconcile.Queue.
+func (q *ManualQueue) AddAfter(key string, d time.Duration) {
+	at := q.Clock.Now().Add(d)
 	if due, ok := q.Due[key]; !ok || at.Before(due) {
 		q.Due[key] = at
 	}
 }
 
-func (q *ManualQueue) Add(key string) { q.add(key, q.Clock.Now()) }
+// AddLazily implements reconcile.KeyQueue.
+func (q *ManualQueue) AddLazily(key string, d time.Duration) { q.AddAfter(key, d) }
 
-func (q *ManualQueue) AddAfter(key string, d time.Duration) { q.add(key, q.Clock.Now().Add(d)) }
+// AddWithPriority implements reconcile.Queue.
+func (q *ManualQueue) AddWithPriority(key string, _ reconcile.Priority, d time.Duration) {
+	q.AddAfter(key, d)
+}
 
-func (q *ManualQueue) AddLazily(key string, d time.Duration) { q.add(key, q.Clock.Now().Add(d)) }
-
-func (q *ManualQueue) Forget(key string) { delete(q.Tries, key) }
-
-func (q *ManualQueue) NumRequeues(key string) int { return q.Tries[key] }
-
-func (q *ManualQueue) Get() (string, bool) { panic("worked off by hand") }
-
-func (q *ManualQueue) Done(string) {}
-
-func (q *ManualQueue) ShutDown() {}
-
+// AddRateLimited implements reconcile.Queue.
 func (q *ManualQueue) AddRateLimited(key string) {
 	q.Tries[key]++
 	q.AddAfter(key, min(10*time.Second, 100*time.Millisecond<<min(q.Tries[key], 10)))
 }
 
-// Pop takes the key that has been due for the longest time.
+// Forget implements reconcile.Queue.
+func (q *ManualQueue) Forget(key string) { delete(q.Tries, key) }
+
+// NumRequeues implements reconcile.Queue.
+func (q *ManualQueue) NumRequeues(key string) int { return q.Tries[key] }
+
+// Get panics: use Pop.
+func (q *ManualQueue) Get() (string, bool) { panic("a ManualQueue is drained with Pop") }
+
+// Done implements reconcile.Queue.
+func (q *ManualQueue) Done(string) {}
+
+// ShutDown implements reconcile.Queue.
+func (q *ManualQueue) ShutDown() {}
+
+// Pop removes and returns the key that has been due the longest.
 func (q *ManualQueue) Pop() (string, bool) {
 	var first string
 	for key, due := range q.Due {

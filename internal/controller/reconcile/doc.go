@@ -1,0 +1,12 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Package reconcile is the runtime that all controllers share. It knows nothing about any workload type.
+//
+//   - Runner waits for caches, runs the sync loops and retries failed syncs.
+//   - FairQueue and Slots divide workers and API requests between namespaces.
+//   - Overlay keeps a controller's own writes visible until the informer cache has them.
+//   - TTL deletes finished objects.
+//   - OutcomeOf, IsGone and IsTransient classify API errors.
+//
+// Start reading at Runner.
+package reconcile

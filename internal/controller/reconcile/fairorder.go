@@ -1,0 +1,162 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package reconcile
+
+import (
+	"container/list"
+	"sync"
+	"time"
+
+	"k8s.io/utils/clock"
+)
+
+// headStart returns how much earlier a key of this priority counts as enqueued. Unlike strict priorities, head
+// starts cannot starve a key: a Low key yields only to Normal keys that arrive within 500 ms of it.
+func (p Priority) headStart() time.Duration {
+	switch p {
+	case Urgent:
+		return 2 * time.Minute
+	case Normal:
+		return 500 * time.Millisecond
+	default:
+		return 0
+	}
+}
+
+// fairOrder is the storage of a FairQueue and implements workqueue.Queue. The workqueue calls Touch, Push, Len and
+// Pop under its own lock, so fairOrder must never call the workqueue.
+type fairOrder struct {
+	clock clock.PassiveClock
+
+	mu        sync.Mutex
+	changed   sync.Cond
+	shares    shares[lanes]
+	requested map[string]Priority      // for the next Push or Touch, which take no priority
+	waiting   map[string]*list.Element // of waitingKey
+	admitted  []string                 // chosen by admit, for Pop
+	closed    bool
+}
+
+// lanes holds the waiting keys of one namespace by priority.
+type lanes [numPriorities]list.List
+
+type waitingKey struct {
+	key      string
+	lanes    *lanes
+	priority Priority
+	rank     time.Time // earliest first
+}
+
+func newFairOrder(workers int, c clock.PassiveClock) *fairOrder {
+	o := &fairOrder{
+		clock: c, shares: newShares[lanes](workers),
+		requested: map[string]Priority{}, waiting: map[string]*list.Element{},
+	}
+	o.changed.L = &o.mu
+	return o
+}
+
+// request records the priority of a key that is about to be added.
+func (o *fairOrder) request(key string, p Priority) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if old, ok := o.requested[key]; !o.closed && (!ok || p < old) {
+		o.requested[key] = p
+	}
+}
+
+// Push stores a key that is not waiting.
+func (o *fairOrder) Push(key string) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	p, ok := o.requested[key]
+	if !ok {
+		p = Normal // a concurrent Add of the same key consumed the request
+	}
+	delete(o.requested, key)
+	o.insertLocked(o.shares.add(namespaceOf(key)), key, p)
+	o.changed.Broadcast()
+}
+
+// Touch promotes a waiting key if the requested priority serves it sooner.
+func (o *fairOrder) Touch(key string) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	p, ok := o.requested[key]
+	delete(o.requested, key)
+	e := o.waiting[key]
+	if !ok || e == nil {
+		return
+	}
+	if w := e.Value.(*waitingKey); p < w.priority && o.rank(p).Before(w.rank) {
+		w.lanes[w.priority].Remove(e)
+		o.insertLocked(w.lanes, key, p)
+	}
+}
+
+func (o *fairOrder) rank(p Priority) time.Time { return o.clock.Now().Add(-p.headStart()) }
+
+func (o *fairOrder) insertLocked(l *lanes, key string, p Priority) {
+	o.waiting[key] = l[p].PushBack(&waitingKey{key: key, lanes: l, priority: p, rank: o.rank(p)})
+}
+
+// Len returns the number of stored keys.
+func (o *fairOrder) Len() int {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return len(o.waiting) + len(o.admitted)
+}
+
+// admit blocks until a key may run and sets it aside for Pop. It returns false once the queue is closed.
+func (o *fairOrder) admit() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for !o.closed {
+		if l := o.shares.start(); l != nil {
+			key := l.pop()
+			delete(o.waiting, key)
+			o.admitted = append(o.admitted, key)
+			return true
+		}
+		o.changed.Wait()
+	}
+	return false
+}
+
+// Pop returns a key that admit has set aside.
+func (o *fairOrder) Pop() string {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	key := o.admitted[0]
+	o.admitted = append(o.admitted[:0], o.admitted[1:]...)
+	return key
+}
+
+func (o *fairOrder) finish(key string) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.shares.finish(namespaceOf(key))
+	o.changed.Broadcast()
+}
+
+func (o *fairOrder) close() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.closed = true
+	o.changed.Broadcast()
+}
+
+// pop removes the key with the earliest rank. There must be one.
+func (l *lanes) pop() string {
+	var first *waitingKey
+	for p := range l {
+		if e := l[p].Front(); e != nil {
+			if w := e.Value.(*waitingKey); first == nil || w.rank.Before(first.rank) {
+				first = w
+			}
+		}
+	}
+	lane := &l[first.priority]
+	lane.Remove(lane.Front())
+	return first.key
+}

@@ -1,0 +1,57 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package reconcile
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"sync"
+)
+
+// States holds what a controller remembers about each object between syncs, by UID or key. The zero value is
+// empty. The map is safe for concurrent use; each S guards its own fields.
+type States[K cmp.Ordered, S any] struct {
+	mu    sync.Mutex
+	byKey map[K]*S
+}
+
+// Get returns the state of key, or nil.
+func (s *States[K, S]) Get(key K) *S {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.byKey[key]
+}
+
+// Ensure returns the state of key. A missing state is built by create, or is the zero S if create is nil.
+func (s *States[K, S]) Ensure(key K, create func() *S) (state *S, created bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if state = s.byKey[key]; state != nil {
+		return state, false
+	}
+	if create != nil {
+		state = create()
+	} else {
+		state = new(S)
+	}
+	if s.byKey == nil {
+		s.byKey = map[K]*S{}
+	}
+	s.byKey[key] = state
+	return state, true
+}
+
+// Delete forgets the state of key.
+func (s *States[K, S]) Delete(key K) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.byKey, key)
+}
+
+// Keys returns all keys, sorted.
+func (s *States[K, S]) Keys() []K {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Sorted(maps.Keys(s.byKey))
+}

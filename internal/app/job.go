@@ -14,11 +14,11 @@ import (
 
 func (c *Controllers) addJob(cfg config.Controllers, client kubernetes.Interface) error {
 	if cfg.Runs("job") {
-		jobs := job.JobConfig{
+		jobs := job.Config{
 			Workers: cfg.JobWorkers, BatchPeriod: cfg.JobBatchPeriod, Groups: cfg.Groups, OnlyMarked: cfg.Manage == config.ManageMarked,
 		}
 		recorder := c.events.NewRecorder(scheme.Scheme, corev1.EventSource{Component: "job-controller"})
-		p, err := job.NewJobController(jobs, client, c.kinds, recorder, clock.RealClock{}, c.log.With("controller", "job"))
+		p, err := job.New(jobs, client, c.kinds, recorder, clock.RealClock{}, c.log.With("controller", "job"))
 		if err != nil {
 			return err
 		}

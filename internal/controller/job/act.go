@@ -44,12 +44,12 @@ func (s *jobSync) delete(ctx context.Context, deletions []job.Deletion) {
 				s.event(corev1.EventTypeWarning, job.ReasonStartTimeout, "%s", fmt.Sprintf(job.MessageStartTimeout, d.Pod.Name, s.extras.StartTimeout, why))
 			}
 			s.mu.Lock()
-			s.state.ledger.MarkDeleting(d)
+			s.state.tracker.MarkDeleting(d)
 			s.mu.Unlock()
 			s.event(corev1.EventTypeNormal, job.ReasonSuccessfulDelete, job.MessageSuccessfulDelete, d.Pod.Name)
 		case reconcile.IsGone(err):
 			s.mu.Lock()
-			s.state.ledger.Gone(d.Pod.UID)
+			s.state.tracker.Gone(d.Pod.UID)
 			s.mu.Unlock()
 		default:
 			s.event(corev1.EventTypeWarning, job.ReasonFailedDelete, job.MessageFailedDelete, err)
@@ -80,9 +80,9 @@ func (s *jobSync) dropFromCount(ctx context.Context, d job.Deletion) (unchanged 
 			defer s.mu.Unlock()
 			s.wake(time.Millisecond, false)
 			if live.UID == d.Pod.UID {
-				s.state.ledger.Observe(live)
+				s.state.tracker.Observe(live)
 			} else {
-				s.state.ledger.Gone(d.Pod.UID)
+				s.state.tracker.Gone(d.Pod.UID)
 			}
 			return false, nil
 		}
@@ -91,12 +91,12 @@ func (s *jobSync) dropFromCount(ctx context.Context, d job.Deletion) (unchanged 
 	defer s.mu.Unlock()
 	switch {
 	case apierrors.IsNotFound(err):
-		s.state.ledger.Gone(d.Pod.UID)
+		s.state.tracker.Gone(d.Pod.UID)
 		return false, nil
 	case err != nil:
 		return false, err
 	}
-	s.state.ledger.MarkUntracked(d.Pod.UID)
+	s.state.tracker.MarkUntracked(d.Pod.UID)
 	return true, nil
 }
 
@@ -109,7 +109,7 @@ func (s *jobSync) create(ctx context.Context, creations []job.Creation) {
 		return
 	}
 	s.action = "pods_created"
-	var refusal error
+	var rejection error
 	s.c.gate.SlowStartBatch(len(creations), func(i int) bool {
 		err := s.createOne(ctx, creations[i])
 		if err == nil {
@@ -119,15 +119,15 @@ func (s *jobSync) create(ctx context.Context, creations []job.Creation) {
 		jobPodsCreation.WithLabelValues(string(creations[i].Cause), "failed").Inc()
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if reconcile.OutcomeOf(err) == reconcile.Refused {
-			refusal = err
+		if reconcile.OutcomeOf(err) == reconcile.Rejected {
+			rejection = err
 		} else {
 			s.state.unresolved[creations[i].Name] = creations[i]
 			s.errs = append(s.errs, fmt.Errorf("creating pod %q: %w", creations[i].Name, err))
 		}
 		return false
 	})
-	s.heed(refusal)
+	s.updateCreateBackoff(rejection)
 }
 
 var errNameTaken = errors.New("the name belongs to a pod of somebody else")
@@ -146,20 +146,20 @@ func (s *jobSync) createOne(ctx context.Context, c job.Creation) error {
 		if errors.Is(err, errNameTaken) {
 			s.mu.Lock()
 			defer s.mu.Unlock()
-			s.state.ledger.MarkTaken(c.Name)
+			s.state.tracker.MarkTaken(c.Name)
 			s.wake(time.Millisecond, false) // another name is tried at once
 			return nil
 		}
 	}
 	if err != nil {
-		if !reconcile.IsNamespaceEnding(err) && s.tellsSomethingNew(err, c.Name) {
+		if !reconcile.IsNamespaceTerminating(err) && s.isNewCreateError(err, c.Name) {
 			s.event(corev1.EventTypeWarning, job.ReasonFailedCreate, job.MessageFailedCreate, err)
 		}
 		return err
 	}
 	s.state.expect(created.UID)
 	s.mu.Lock()
-	s.state.ledger.Created(created)
+	s.state.tracker.Created(created)
 	s.mu.Unlock()
 	s.event(corev1.EventTypeNormal, job.ReasonSuccessfulCreate, job.MessageSuccessfulCreate, created.Name)
 	return nil
@@ -177,25 +177,25 @@ func (s *jobSync) existing(ctx context.Context, name string) (*corev1.Pod, error
 	return p, nil
 }
 
-// tellsSomethingNew reports whether an error in creating the pod of that name says more than the last event did.
-func (s *jobSync) tellsSomethingNew(err error, name string) bool {
+// isNewCreateError reports whether an error in creating the pod of that name says more than the last event did.
+func (s *jobSync) isNewCreateError(err error, name string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	text := strings.ReplaceAll(err.Error(), name, "")
-	if s.state.refusal == text {
+	if s.state.rejection == text {
 		return false
 	}
-	s.state.refusal = text
+	s.state.rejection = text
 	return true
 }
 
-// heed waits longer and longer before a refused creation is tried again. A refusal is not a failed pod: it burns no back-off
+// updateCreateBackoff waits longer and longer before a refused creation is tried again. A rejection is not a failed pod: it burns no back-off
 // and no worker. One before that time, as something else has happened to the Job, makes the wait no longer.
-func (s *jobSync) heed(refusal error) {
-	if refusal == nil {
-		s.state.refusals, s.state.retryAt = 0, time.Time{}
+func (s *jobSync) updateCreateBackoff(rejection error) {
+	if rejection == nil {
+		s.state.rejections, s.state.retryAt = 0, time.Time{}
 		if len(s.errs) == 0 {
-			s.state.refusal = ""
+			s.state.rejection = ""
 		}
 		return
 	}
@@ -204,13 +204,13 @@ func (s *jobSync) heed(refusal error) {
 		s.wake(left, false)
 		return
 	}
-	s.state.refusals++
-	wait := reconcile.LongestRefusalWait
-	if n := s.state.refusals - 1; n < 5 {
+	s.state.rejections++
+	wait := reconcile.MaxRejectionBackoff
+	if n := s.state.rejections - 1; n < 5 {
 		wait = min(wait, time.Second<<n)
 	}
 	s.state.retryAt = now.Add(wait)
-	s.c.log.Info("Creation refused", "job", s.key, "err", refusal, "again", wait)
+	s.c.log.Info("Creation refused", "job", s.key, "err", rejection, "again", wait)
 	s.wake(wait, false)
 }
 

@@ -19,7 +19,7 @@ import (
 	"github.com/drover-dev/drover/internal/kubeclient/partialmeta"
 )
 
-// jobAPI is what a JobController asks of the API server. Errors are those of client-go.
+// jobAPI is what a Controller asks of the API server. Errors are those of client-go.
 type jobAPI interface {
 	// Job reads a Job from the API server itself.
 	Job(ctx context.Context, namespace, name string) (*batchv1.Job, error)

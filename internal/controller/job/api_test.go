@@ -38,18 +38,18 @@ func refusing(t *testing.T, status metav1.Status) jobAPI {
 
 // The event once said "Error creating: unknown (post pods)".
 func TestAPodThatAQuotaRefusesIsToldWithTheQuota(t *testing.T) {
-	refusal := apierrors.NewForbidden(schema.GroupResource{Resource: "pods"}, "j-x", nil).ErrStatus
-	refusal.Message = `pods "j-x" is forbidden: exceeded quota: q, requested: pods=1, used: pods=1, limited: pods=1`
-	_, err := refusing(t, refusal).CreatePod(t.Context(), &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "j-x", Namespace: "ns"}})
-	if !apierrors.IsForbidden(err) || err.Error() != refusal.Message {
-		t.Errorf("creating the pod: %v, want what the API server says: %s", err, refusal.Message)
+	rejection := apierrors.NewForbidden(schema.GroupResource{Resource: "pods"}, "j-x", nil).ErrStatus
+	rejection.Message = `pods "j-x" is forbidden: exceeded quota: q, requested: pods=1, used: pods=1, limited: pods=1`
+	_, err := refusing(t, rejection).CreatePod(t.Context(), &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "j-x", Namespace: "ns"}})
+	if !apierrors.IsForbidden(err) || err.Error() != rejection.Message {
+		t.Errorf("creating the pod: %v, want what the API server says: %s", err, rejection.Message)
 	}
 }
 
 func TestAPodForANamespaceThatIsGoingIsRefusedForThatReason(t *testing.T) {
-	refusal := apierrors.NewForbidden(schema.GroupResource{Resource: "pods"}, "j-x", nil).ErrStatus
-	refusal.Details.Causes = []metav1.StatusCause{{Type: corev1.NamespaceTerminatingCause, Field: "metadata.namespace"}}
-	_, err := refusing(t, refusal).CreatePod(t.Context(), &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "j-x", Namespace: "ns"}})
+	rejection := apierrors.NewForbidden(schema.GroupResource{Resource: "pods"}, "j-x", nil).ErrStatus
+	rejection.Details.Causes = []metav1.StatusCause{{Type: corev1.NamespaceTerminatingCause, Field: "metadata.namespace"}}
+	_, err := refusing(t, rejection).CreatePod(t.Context(), &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "j-x", Namespace: "ns"}})
 	if !apierrors.HasStatusCause(err, corev1.NamespaceTerminatingCause) {
 		t.Errorf("creating the pod: %v, which does not say that the namespace is going", err)
 	}

@@ -26,7 +26,7 @@ import (
 // Each of these tests is named after what a user saw.
 
 func TestPodsOfAJobThatIsDeletedWithoutThemKeepTheFinalizerWhenTheWatchOfJobsIsBehind(t *testing.T) {
-	s := newStory(t, JobConfig{})
+	s := newStory(t, Config{})
 	s.turn("a user creates a Job of two", func() {
 		s.submit(func(j *batchv1.Job) { j.Spec.Parallelism, j.Spec.Completions = ptr.To[int32](2), ptr.To[int32](2) })
 	})
@@ -48,7 +48,7 @@ func TestPodsOfAJobThatIsDeletedWithoutThemKeepTheFinalizerWhenTheWatchOfJobsIsB
 }
 
 func TestPodsOfAFinishedJobKeepTheFinalizerWhenTheAnswerToItsLastStatusIsLost(t *testing.T) {
-	s := newStory(t, JobConfig{})
+	s := newStory(t, Config{})
 	s.turn("a user creates a Job of two", func() {
 		s.submit(func(j *batchv1.Job) { j.Spec.Parallelism, j.Spec.Completions = ptr.To[int32](2), ptr.To[int32](2) })
 	})
@@ -117,7 +117,7 @@ func (s *story) wantPodsEver(n int) {
 // k#70251: 64 pods of a Job with parallelism 10 and backoffLimit 10 failed before it did.
 func TestAJobWhosePodsAllFailMakesManyMorePodsThanItsBackoffLimit(t *testing.T) {
 	t.Run("the first wave exceeds the limit", func(t *testing.T) {
-		s := newStory(t, JobConfig{})
+		s := newStory(t, Config{})
 		s.turn("a user creates a Job", func() {
 			s.submit(func(j *batchv1.Job) {
 				j.Spec.Parallelism, j.Spec.Completions, j.Spec.BackoffLimit = ptr.To[int32](4), ptr.To[int32](4), ptr.To[int32](2)
@@ -130,7 +130,7 @@ func TestAJobWhosePodsAllFailMakesManyMorePodsThanItsBackoffLimit(t *testing.T) 
 		s.checkInvariants()
 	})
 	t.Run("the second wave exceeds the limit", func(t *testing.T) {
-		s := newStory(t, JobConfig{})
+		s := newStory(t, Config{})
 		s.turn("a user creates a Job", func() {
 			s.submit(func(j *batchv1.Job) { j.Spec.Parallelism, j.Spec.BackoffLimit = ptr.To[int32](10), ptr.To[int32](10) })
 		})
@@ -148,7 +148,7 @@ func TestAJobWhosePodsAllFailMakesManyMorePodsThanItsBackoffLimit(t *testing.T) 
 }
 
 func TestAnIndexWhosePodsNeverStartGetsNewOnesForEver(t *testing.T) {
-	s := newStory(t, JobConfig{})
+	s := newStory(t, Config{})
 	s.turn("a user creates a Job whose pods must start within a minute", func() {
 		s.submit(func(j *batchv1.Job) {
 			j.Annotations = map[string]string{job.StartTimeoutAnnotation: "1m"}
@@ -170,7 +170,7 @@ func TestAPodThatIsRestartedInPlaceForEverNeverFailsItsJob(t *testing.T) {
 		"a backoffLimit of 0 is reached by the first restart":  {0, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newStory(t, JobConfig{})
+			s := newStory(t, Config{})
 			s.turn("a user creates a Job", func() {
 				s.submit(func(j *batchv1.Job) {
 					j.Spec.BackoffLimit, j.Spec.Template.Spec.RestartPolicy = &tc.limit, corev1.RestartPolicyOnFailure
@@ -198,7 +198,7 @@ func TestAPodThatIsRestartedInPlaceForEverNeverFailsItsJob(t *testing.T) {
 		})
 	}
 	t.Run("with restartPolicy Never the failed pods stay", func(t *testing.T) {
-		s := newStory(t, JobConfig{})
+		s := newStory(t, Config{})
 		s.turn("a user creates a Job", func() { s.submit(func(j *batchv1.Job) { j.Spec.BackoffLimit = ptr.To[int32](0) }) })
 		s.turn("its pod fails", func() { s.finishAll(1) })
 		s.after(time.Hour)
@@ -215,7 +215,7 @@ func TestAJobOutlivesItsDeadlineBecauseTheControllerWasRestarted(t *testing.T) {
 		"the controller is back after the deadline":  40 * time.Second,
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newStory(t, JobConfig{})
+			s := newStory(t, Config{})
 			began := s.clock.Now()
 			s.turn("a user creates a Job with 20 s to run", func() { s.submit(func(j *batchv1.Job) { j.Spec.ActiveDeadlineSeconds = ptr.To[int64](20) }) })
 			s.turn("its pod runs", func() { s.cluster.Start(s.firstPod(), true) })
@@ -246,7 +246,7 @@ func TestAJobOutlivesItsDeadlineBecauseTheControllerWasRestarted(t *testing.T) {
 
 // k#73118: a Job never completed because of a container that runs beside the one that works.
 func TestAJobWithASidecarNeverCompletes(t *testing.T) {
-	s := newStory(t, JobConfig{})
+	s := newStory(t, Config{})
 	s.turn("a user creates a Job with a sidecar, which fails on every exit code", func() {
 		s.submit(func(j *batchv1.Job) {
 			j.Spec.Template.Spec.InitContainers = []corev1.Container{{Name: "proxy", RestartPolicy: ptr.To(corev1.ContainerRestartPolicyAlways)}}
@@ -275,7 +275,7 @@ func TestAJobWithASidecarNeverCompletes(t *testing.T) {
 
 // k#105200: a pod was counted twice from a stale cache, and the Job was complete too early.
 func TestAJobIsCompleteBeforeAllItsPodsAreBecauseTheControllerWasRestarted(t *testing.T) {
-	s := newStory(t, JobConfig{})
+	s := newStory(t, Config{})
 	s.submit(func(j *batchv1.Job) { j.Spec.Parallelism, j.Spec.Completions = ptr.To[int32](20), ptr.To[int32](100) })
 	s.settle()
 	for turn := 0; s.cluster.FindJob("default", "j").Status.CompletionTime == nil; turn++ {
@@ -304,7 +304,7 @@ func TestAJobIsCompleteBeforeAllItsPodsAreBecauseTheControllerWasRestarted(t *te
 
 // k#111646: a pod was booked as failed, then as succeeded, and the API server refused every status after that.
 func TestAPodThatEndsWellAfterItsJobHasFailedIsListedTwice(t *testing.T) {
-	s := newStory(t, JobConfig{})
+	s := newStory(t, Config{})
 	s.turn("a user creates a Job of two that may not fail", func() {
 		s.submit(func(j *batchv1.Job) {
 			j.Spec.Parallelism, j.Spec.Completions, j.Spec.BackoffLimit = ptr.To[int32](2), ptr.To[int32](2), ptr.To[int32](0)
@@ -336,7 +336,7 @@ func TestAPodThatEndsWellAfterItsJobHasFailedIsListedTwice(t *testing.T) {
 
 // k#139281: what places the pods of a suspended Job could not be changed before its condition said that it is suspended.
 func TestAJobThatWasChangedBeforeItWasSeenSuspendedRunsWithItsOldTemplate(t *testing.T) {
-	s := newStory(t, JobConfig{})
+	s := newStory(t, Config{})
 	s.submit(func(j *batchv1.Job) { j.Spec.Suspend = ptr.To(true) })
 	s.edit(func(j *batchv1.Job) { j.Spec.Template.Spec.NodeSelector = map[string]string{"pool": "a"} })
 	s.turn("the controller starts", s.start)
@@ -350,7 +350,7 @@ func TestAJobThatWasChangedBeforeItWasSeenSuspendedRunsWithItsOldTemplate(t *tes
 
 // k#134521: the API server refused the start time of a Job that was resumed, and its status stood still.
 func TestAJobThatWasResumedHasTheStatusOfBefore(t *testing.T) {
-	s := newStory(t, JobConfig{})
+	s := newStory(t, Config{})
 	began := s.clock.Now()
 	s.turn("a user creates a Job with 60 s to run", func() { s.submit(func(j *batchv1.Job) { j.Spec.ActiveDeadlineSeconds = ptr.To[int64](60) }) })
 	s.turn("its pod runs", func() { s.cluster.Start(s.firstPod(), true) })
@@ -391,7 +391,7 @@ func TestAJobThatWasResumedHasTheStatusOfBefore(t *testing.T) {
 }
 
 func TestAPodOfAnEndedJobIsLetGoTwiceBecauseTheWatchOfPodsIsBehind(t *testing.T) {
-	s := newStory(t, JobConfig{})
+	s := newStory(t, Config{})
 	s.turn("a user creates a Job of two", func() {
 		s.submit(func(j *batchv1.Job) { j.Spec.Parallelism, j.Spec.Completions = ptr.To[int32](2), ptr.To[int32](2) })
 	})
@@ -416,7 +416,7 @@ func TestAPodOfAnEndedJobIsLetGoTwiceBecauseTheWatchOfPodsIsBehind(t *testing.T)
 // newStoryInARush begins a story whose controller is busy with other Jobs.
 func newStoryInARush(t *testing.T) *story {
 	t.Helper()
-	s := newStory(t, JobConfig{})
+	s := newStory(t, Config{})
 	for range reconcile.CalmSyncs {
 		s.c.rush.Enter()
 	}
@@ -466,7 +466,7 @@ func TestInARushAJobThatGoesOnIsToldOfInTime(t *testing.T) {
 
 // TestAJobIsTriedAgainSoonAfterAQuotaHasRoomAlthoughItsPodsHaveEndedMeanwhile once waited for half a minute: each end had made the wait longer.
 func TestAJobIsTriedAgainSoonAfterAQuotaHasRoomAlthoughItsPodsHaveEndedMeanwhile(t *testing.T) {
-	s := newStory(t, JobConfig{})
+	s := newStory(t, Config{})
 	s.cluster.Quota = 4
 	s.submit(func(j *batchv1.Job) { j.Spec.Parallelism, j.Spec.Completions = ptr.To[int32](8), ptr.To[int32](8) })
 	s.settle()
@@ -494,9 +494,9 @@ func (replaced) Pod(context.Context, string, string) (*corev1.Pod, error) { retu
 
 // TestAJobIsLookedAtAgainWhereManyPodsHaveChangedAtOnce is for the race detector: their requests run beside each other.
 func TestAJobIsLookedAtAgainWhereManyPodsHaveChangedAtOnce(t *testing.T) {
-	ledger, err := job.NewLedger(&batchv1.Job{})
+	tracker, err := job.NewPodTracker(&batchv1.Job{})
 	reconciletest.Must(t, err)
-	s := &jobSync{c: &JobController{api: replaced{}, gate: reconcile.NewSemaphore(8)}, job: &batchv1.Job{}, state: &jobState{ledger: ledger}}
+	s := &jobSync{c: &Controller{api: replaced{}, gate: reconcile.NewSemaphore(8)}, job: &batchv1.Job{}, state: &jobState{tracker: tracker}}
 	deletions := make([]job.Deletion, 100)
 	for i := range deletions {
 		deletions[i] = job.Deletion{Pod: job.PodKey{Name: fmt.Sprint(i), UID: types.UID(fmt.Sprint(i))}, Untrack: true}
@@ -526,7 +526,7 @@ func TestAJobThatIsSuspendedOrMadeSmallerFailsBecauseItsPodsWereStopped(t *testi
 		"made smaller": {func(j *batchv1.Job) { j.Spec.Parallelism = ptr.To[int32](1) }, "active=1 ready=1 succeeded=0 failed=0"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newStory(t, JobConfig{})
+			s := newStory(t, Config{})
 			s.turn("two pods run", func() {
 				s.submit(failsByExitCode)
 				s.settle()
@@ -551,7 +551,7 @@ func TestAJobThatIsSuspendedOrMadeSmallerFailsBecauseItsPodsWereStopped(t *testi
 }
 
 func TestAJobThatMustFailGoesOnBecauseAPodCouldNotBeDeletedAtOnce(t *testing.T) {
-	s := newStory(t, JobConfig{})
+	s := newStory(t, Config{})
 	s.turn("two pods run", func() {
 		s.submit(func(j *batchv1.Job) {
 			failsByExitCode(j)
@@ -582,7 +582,7 @@ func TestAJobThatMustFailGoesOnBecauseAPodCouldNotBeDeletedAtOnce(t *testing.T) 
 }
 
 func TestAPodWhoseSuspensionWasCutOffWorksForNothing(t *testing.T) {
-	s := newStory(t, JobConfig{})
+	s := newStory(t, Config{})
 	s.turn("a pod runs", func() { s.submit(func(*batchv1.Job) {}) })
 	first := s.firstPod()
 	s.cluster.Fault = func(request string) simulate.Fault {
@@ -601,7 +601,7 @@ func TestAPodWhoseSuspensionWasCutOffWorksForNothing(t *testing.T) {
 }
 
 func TestAFailedPodCountsTwiceBecauseTheWatchOfPodsWasBehindWhenTheControllerTookOver(t *testing.T) {
-	s := newStory(t, JobConfig{})
+	s := newStory(t, Config{})
 	s.turn("a pod fails", func() {
 		s.submit(func(j *batchv1.Job) { j.Spec.BackoffLimit = ptr.To[int32](1) })
 		s.settle()
@@ -625,7 +625,7 @@ func TestAFailedPodCountsTwiceBecauseTheWatchOfPodsWasBehindWhenTheControllerToo
 }
 
 func TestALargeJobStallsAfterItWasResumed(t *testing.T) {
-	s := newStory(t, JobConfig{})
+	s := newStory(t, Config{})
 	s.submit(func(j *batchv1.Job) {
 		j.Spec.Parallelism, j.Spec.Completions, j.Spec.Suspend = ptr.To[int32](1500), ptr.To[int32](1500), ptr.To(true)
 	})
@@ -638,7 +638,7 @@ func TestALargeJobStallsAfterItWasResumed(t *testing.T) {
 }
 
 func TestNothingIsRememberedOfAJobThatIsLookedAtAfterItsEnd(t *testing.T) {
-	s := newStory(t, JobConfig{})
+	s := newStory(t, Config{})
 	s.submit(func(*batchv1.Job) {})
 	s.settle()
 	s.finishAll(0)

@@ -20,17 +20,17 @@ import (
 	"github.com/drover-dev/drover/internal/core/job"
 )
 
-// JobConfig says how a JobController works. The zero value of each field means its default.
-type JobConfig struct {
+// Config says how a Controller works. The zero value of each field means its default.
+type Config struct {
 	// Workers is how many Jobs are looked at at once; default 48.
 	Workers int
 	// BatchPeriod is the shortest time between two status writes of one Job that tell of ended pods; default 1 s. What ends
 	// the Job, or changes a condition, is written at once.
 	BatchPeriod time.Duration
-	// GaugeDelay is how long the numbers of active, ready and terminating pods may be behind; default 250 ms. It lets a Job
+	// PodCountUpdateDelay is how long the numbers of active, ready and terminating pods may be behind; default 250 ms. It lets a Job
 	// that is done quickly be told in one write. While there are many Jobs at work it is four times as long, and in a rush
 	// up to ten seconds.
-	GaugeDelay time.Duration
+	PodCountUpdateDelay time.Duration
 	// OnlyMarked leaves all Jobs to the controller of the cluster whose spec.managedBy is not job.MarkedManager.
 	OnlyMarked bool
 	// Precedence lets starts of CronJobs go first; nil: there are none in this process.
@@ -41,15 +41,15 @@ type JobConfig struct {
 	Options job.Options
 }
 
-func (c JobConfig) withDefaults() JobConfig {
+func (c Config) withDefaults() Config {
 	if c.Workers == 0 {
 		c.Workers = 48
 	}
 	if c.BatchPeriod == 0 {
 		c.BatchPeriod = time.Second
 	}
-	if c.GaugeDelay == 0 {
-		c.GaugeDelay = 250 * time.Millisecond
+	if c.PodCountUpdateDelay == 0 {
+		c.PodCountUpdateDelay = 250 * time.Millisecond
 	}
 	if c.Options == (job.Options{}) {
 		c.Options = job.DefaultOptions()
@@ -58,7 +58,7 @@ func (c JobConfig) withDefaults() JobConfig {
 }
 
 // Validate reports every setting that makes no sense.
-func (c JobConfig) Validate() error {
+func (c Config) Validate() error {
 	var errs []error
 	if c.Workers < 0 {
 		errs = append(errs, fmt.Errorf("workers: %d is negative", c.Workers))
@@ -66,15 +66,15 @@ func (c JobConfig) Validate() error {
 	if c.BatchPeriod < 0 {
 		errs = append(errs, fmt.Errorf("batch period: %v is negative", c.BatchPeriod))
 	}
-	if c.GaugeDelay < 0 {
-		errs = append(errs, fmt.Errorf("gauge delay: %v is negative", c.GaugeDelay))
+	if c.PodCountUpdateDelay < 0 {
+		errs = append(errs, fmt.Errorf("gauge delay: %v is negative", c.PodCountUpdateDelay))
 	}
 	return errors.Join(errs...)
 }
 
-// JobController runs batch/v1 Jobs.
-type JobController struct {
-	cfg    JobConfig
+// Controller runs batch/v1 Jobs.
+type Controller struct {
+	cfg    Config
 	api    jobAPI
 	events reconcile.EventSink
 	clock  clock.WithTicker
@@ -97,15 +97,15 @@ type JobController struct {
 	ready   chan struct{}
 }
 
-// NewJobController returns a controller that follows Jobs and pods through kinds and writes through client. It starts nothing; kinds
+// New returns a controller that follows Jobs and pods through caches and writes through client. It starts nothing; caches
 // must be started by the caller.
-func NewJobController(cfg JobConfig, client kubernetes.Interface, kinds *informers.KubeCaches, events reconcile.EventSink, c clock.WithTicker, log *slog.Logger) (*JobController, error) {
+func New(cfg Config, client kubernetes.Interface, caches *informers.KubeCaches, events reconcile.EventSink, c clock.WithTicker, log *slog.Logger) (*Controller, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("configuring the Job controller: %w", err)
 	}
 	registerMetrics()
-	jc := newJobController(cfg, jobClient{client}, events, c, log)
-	jobs, pods := kinds.Jobs(), kinds.Pods()
+	jc := newController(cfg, jobClient{client}, events, c, log)
+	jobs, pods := caches.Jobs(), caches.Pods()
 	if err := pods.AddIndexers(informers.PodIndexers); err != nil {
 		return nil, fmt.Errorf("indexing pods: %w", err)
 	}
@@ -127,7 +127,7 @@ func NewJobController(cfg JobConfig, client kubernetes.Interface, kinds *informe
 	}
 	jc.synced = []cache.InformerSynced{jobsSynced.HasSynced, podsSynced.HasSynced}
 	if cfg.Groups {
-		groups, synced, err := newJobGroups(client, kinds)
+		groups, synced, err := newJobGroups(client, caches)
 		if err != nil {
 			return nil, err
 		}
@@ -136,8 +136,8 @@ func NewJobController(cfg JobConfig, client kubernetes.Interface, kinds *informe
 	return jc, nil
 }
 
-func newJobController(cfg JobConfig, api jobAPI, events reconcile.EventSink, c clock.WithTicker, log *slog.Logger) *JobController {
-	return &JobController{
+func newController(cfg Config, api jobAPI, events reconcile.EventSink, c clock.WithTicker, log *slog.Logger) *Controller {
+	return &Controller{
 		cfg: cfg.withDefaults(), api: api, events: events, clock: c, log: log, gate: reconcile.NewSemaphore(reconcile.MaxRequests),
 		queue:   reconcile.NewLazyQueue("job", reconcile.RetryDelays(), c),
 		orphans: reconcile.NewLazyQueue("job_orphan_pod", reconcile.RetryDelays(), c),
@@ -148,7 +148,7 @@ func newJobController(cfg JobConfig, api jobAPI, events reconcile.EventSink, c c
 }
 
 // Run works until ctx ends, and returns when everything it started has ended.
-func (c *JobController) Run(ctx context.Context) error {
+func (c *Controller) Run(ctx context.Context) error {
 	defer c.log.Info("Job controller stopped")
 	if !cache.WaitForCacheSync(ctx.Done(), c.synced...) {
 		return ctx.Err()
@@ -183,4 +183,4 @@ func (c *JobController) Run(ctx context.Context) error {
 }
 
 // Ready is closed once the controller knows the cluster and works.
-func (c *JobController) Ready() <-chan struct{} { return c.ready }
+func (c *Controller) Ready() <-chan struct{} { return c.ready }

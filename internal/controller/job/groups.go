@@ -36,9 +36,9 @@ type jobGroups struct {
 	podGroups cache.Indexer
 }
 
-// newJobGroups returns what follows the Workloads and PodGroups of kinds, and what tells that it is up to date.
-func newJobGroups(client kubernetes.Interface, kinds *informers.KubeCaches) (*jobGroups, []cache.InformerSynced, error) {
-	workloads, podGroups := kinds.Workloads(), kinds.PodGroups()
+// newJobGroups returns what follows the Workloads and PodGroups of caches, and what tells that it is up to date.
+func newJobGroups(client kubernetes.Interface, caches *informers.KubeCaches) (*jobGroups, []cache.InformerSynced, error) {
+	workloads, podGroups := caches.Workloads(), caches.PodGroups()
 	err := errors.Join(
 		workloads.AddIndexers(cache.Indexers{workloadsByOwner: func(o any) ([]string, error) {
 			w := o.(*schedulingv1beta1.Workload)
@@ -117,7 +117,7 @@ func (s *jobSync) group(ctx context.Context) error {
 	if s.c.groups == nil || job.GroupModeOf(s.job) == job.Ungrouped || s.job.DeletionTimestamp != nil {
 		return nil
 	}
-	isNew := job.IsNew(s.job, s.state.ledger.Len())
+	isNew := job.IsNew(s.job, s.state.tracker.Len())
 	for range maxRounds {
 		have, err := s.c.groups.of(s.job, &s.state.groups)
 		if err != nil {

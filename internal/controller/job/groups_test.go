@@ -44,7 +44,7 @@ func (s *story) toldOfGroups() []string {
 }
 
 func TestTheGroupsOfAJobAreTold(t *testing.T) {
-	s := newStory(t, JobConfig{})
+	s := newStory(t, Config{})
 	client := fake.NewClientset()
 	withGroups(s, client)
 	s.turn("a user creates a Job", func() { s.submit(func(*batchv1.Job) {}) })
@@ -91,7 +91,7 @@ func TestAWorkloadThatCannotBeMadeIsTold(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newStory(t, JobConfig{})
+			s := newStory(t, Config{})
 			withGroups(s, client)
 			s.submit(tc.change)
 			s.tellJobs(1)
@@ -108,7 +108,7 @@ func TestAWorkloadThatCannotBeMadeIsTold(t *testing.T) {
 
 // TestAPodGroupThatSomebodyDeletedIsForgotten once had every later pod name it, and wait for ever.
 func TestAPodGroupThatSomebodyDeletedIsForgotten(t *testing.T) {
-	s := newStory(t, JobConfig{})
+	s := newStory(t, Config{})
 	client := fake.NewClientset()
 	client.PrependReactor("create", "*", func(a clienttesting.Action) (bool, runtime.Object, error) {
 		a.(clienttesting.CreateAction).GetObject().(metav1.Object).SetResourceVersion("7")

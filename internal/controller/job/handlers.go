@@ -16,8 +16,8 @@ import (
 // The handlers do no work: they note what has happened where the worker will look, and wake it if it could matter. A change
 // that only moves numbers wakes it lazily; one that no decision depends on does not wake it.
 
-func (c *JobController) jobAdded(j *batchv1.Job) {
-	if c.elsewhere(j) {
+func (c *Controller) jobAdded(j *batchv1.Job) {
+	if c.managedElsewhere(j) {
 		if j.Spec.ManagedBy != nil {
 			jobsByExternalController.WithLabelValues(*j.Spec.ManagedBy).Inc()
 		}
@@ -29,58 +29,58 @@ func (c *JobController) jobAdded(j *batchv1.Job) {
 	c.expire(j)
 }
 
-func (c *JobController) jobUpdated(before, after *batchv1.Job) {
+func (c *Controller) jobUpdated(before, after *batchv1.Job) {
 	if reconcile.SameVersion(before, after) {
 		return
 	}
 	c.expire(after)
-	if before.DeletionTimestamp == nil && after.DeletionTimestamp != nil && !c.elsewhere(after) {
+	if before.DeletionTimestamp == nil && after.DeletionTimestamp != nil && !c.managedElsewhere(after) {
 		c.freeOwnerless(after)
 	}
 	switch {
-	case c.elsewhere(after):
+	case c.managedElsewhere(after):
 	case job.Finished(after) != nil:
 		if job.Finished(before) == nil {
 			c.freeFinished(after)
 		}
-	case before.Generation == after.Generation && c.isOurs(after):
+	case before.Generation == after.Generation && c.isOwnWrite(after):
 		// Our own status coming back.
 	default:
 		c.queue.Add(reconcile.KeyOf(after))
 	}
 }
 
-func (c *JobController) jobDeleted(j *batchv1.Job) {
-	c.states.end(j.UID)
-	if !c.elsewhere(j) {
-		c.orphans.Add(ofJob(j))
+func (c *Controller) jobDeleted(j *batchv1.Job) {
+	c.states.markDeleted(j.UID)
+	if !c.managedElsewhere(j) {
+		c.orphans.Add(jobOrphanKey(j))
 		c.freeOwnerless(j)
 	}
 }
 
 // freeOwnerless has the ownerless pods that j would have adopted looked at again, now that it will not: when they lost their
 // owner, the cache may not yet have known what has become of j.
-func (c *JobController) freeOwnerless(j *batchv1.Job) {
+func (c *Controller) freeOwnerless(j *batchv1.Job) {
 	pods, err := c.podsFor(j)
 	if err != nil {
 		return
 	}
 	for _, p := range pods {
 		if metav1.GetControllerOfNoCopy(p) == nil && job.IsTracked(p) {
-			c.orphans.Add(onePod(p))
+			c.orphans.Add(podOrphanKey(p))
 		}
 	}
 }
 
-// isOurs reports whether this version of a Job is one that we have written.
-func (c *JobController) isOurs(j *batchv1.Job) bool {
+// isOwnWrite reports whether this version of a Job is one that we have written.
+func (c *Controller) isOwnWrite(j *batchv1.Job) bool {
 	state := c.states.get(j.UID)
 	return state != nil && state.wrote(j.ResourceVersion)
 }
 
 // freeFinished has what is left of a finished Job looked after: its memory goes, and pods that still carry the tracking
 // finalizer lose it.
-func (c *JobController) freeFinished(j *batchv1.Job) {
+func (c *Controller) freeFinished(j *batchv1.Job) {
 	c.freeOwnerless(j)
 	if c.isClosing(j) {
 		return // the worker that has written its end is at it
@@ -92,23 +92,23 @@ func (c *JobController) freeFinished(j *batchv1.Job) {
 	}
 	for _, o := range tracked {
 		if job.IsTracked(o.(*corev1.Pod)) {
-			c.orphans.Add(ofJob(j))
+			c.orphans.Add(jobOrphanKey(j))
 			return
 		}
 	}
 }
 
-func (c *JobController) isClosing(j *batchv1.Job) bool {
+func (c *Controller) isClosing(j *batchv1.Job) bool {
 	state := c.states.get(j.UID)
 	return state != nil && state.isClosing()
 }
 
 // elsewhere reports whether another controller looks after j.
-func (c *JobController) elsewhere(j *batchv1.Job) bool {
+func (c *Controller) managedElsewhere(j *batchv1.Job) bool {
 	return job.ManagedElsewhere(j, c.cfg.OnlyMarked)
 }
 
-func (c *JobController) podAdded(p *corev1.Pod) {
+func (c *Controller) podAdded(p *corev1.Pod) {
 	countTracked(nil, p)
 	ref := metav1.GetControllerOfNoCopy(p)
 	if ref == nil {
@@ -129,7 +129,7 @@ func (c *JobController) podAdded(p *corev1.Pod) {
 	c.wake(p, wake)
 }
 
-func (c *JobController) podUpdated(before, after *corev1.Pod) {
+func (c *Controller) podUpdated(before, after *corev1.Pod) {
 	if reconcile.SameVersion(before, after) {
 		return
 	}
@@ -162,7 +162,7 @@ func (c *JobController) podUpdated(before, after *corev1.Pod) {
 	c.wake(after, relevance(before, after))
 }
 
-func (c *JobController) podDeleted(p *corev1.Pod) {
+func (c *Controller) podDeleted(p *corev1.Pod) {
 	countTracked(p, nil)
 	c.freed.forget(p.UID)
 	ref := metav1.GetControllerOfNoCopy(p)
@@ -183,22 +183,22 @@ func (c *JobController) podDeleted(p *corev1.Pod) {
 	c.wake(p, wake)
 }
 
-func (c *JobController) ownerlessChanged(p *corev1.Pod) {
+func (c *Controller) ownerlessChanged(p *corev1.Pod) {
 	if job.IsTracked(p) {
-		c.orphans.Add(onePod(p))
+		c.orphans.Add(podOrphanKey(p))
 	}
 	for _, j := range c.claimants(p) {
 		c.noteJob(j, podChange{pod: p})
 	}
 }
 
-func (c *JobController) noteFor(ref *metav1.OwnerReference, change podChange) {
+func (c *Controller) noteFor(ref *metav1.OwnerReference, change podChange) {
 	if state := c.states.get(ref.UID); state != nil {
 		state.note(change)
 	}
 }
 
-func (c *JobController) noteJob(j *batchv1.Job, change podChange) {
+func (c *Controller) noteJob(j *batchv1.Job, change podChange) {
 	if state := c.states.get(j.UID); state != nil {
 		state.note(change)
 	}
@@ -243,15 +243,15 @@ func sameLabels(a, b *corev1.Pod) bool {
 }
 
 // wake has the Job that controls p looked at. Where there is none that goes on, p itself may need to be let go.
-func (c *JobController) wake(p *corev1.Pod, when wakeup) {
+func (c *Controller) wake(p *corev1.Pod, when wakeup) {
 	j := c.controllingJob(p)
 	if j == nil || job.Finished(j) != nil {
-		if job.IsTracked(p) && (j == nil || !c.elsewhere(j) && !c.isClosing(j)) {
-			c.orphans.Add(onePod(p))
+		if job.IsTracked(p) && (j == nil || !c.managedElsewhere(j) && !c.isClosing(j)) {
+			c.orphans.Add(podOrphanKey(p))
 		}
 		return
 	}
-	if c.elsewhere(j) {
+	if c.managedElsewhere(j) {
 		return
 	}
 	switch when {

@@ -16,13 +16,13 @@ import (
 
 // Names of indexes over the Jobs in the cache.
 const (
-	jobsByUID          = "uid"
-	jobsChoosingByHand = "byHand" // whose selector is their author's own, by namespace
+	jobsByUID              = "uid"
+	jobsWithManualSelector = "manualSelector" // whose selector is their author's own, by namespace
 )
 
 var jobIndexers = cache.Indexers{
 	jobsByUID: func(o any) ([]string, error) { return []string{string(o.(*batchv1.Job).UID)}, nil },
-	jobsChoosingByHand: func(o any) ([]string, error) {
+	jobsWithManualSelector: func(o any) ([]string, error) {
 		if j := o.(*batchv1.Job); !job.HasGeneratedSelector(j) {
 			return []string{j.Namespace}, nil
 		}
@@ -31,7 +31,7 @@ var jobIndexers = cache.Indexers{
 }
 
 // jobByUID returns the Job with that UID, or nil.
-func (c *JobController) jobByUID(uid types.UID) *batchv1.Job {
+func (c *Controller) jobByUID(uid types.UID) *batchv1.Job {
 	found, err := c.jobIndex.ByIndex(jobsByUID, string(uid))
 	if err != nil || len(found) == 0 {
 		return nil
@@ -40,7 +40,7 @@ func (c *JobController) jobByUID(uid types.UID) *batchv1.Job {
 }
 
 // controllingJob returns the Job that p's controller reference means, or nil.
-func (c *JobController) controllingJob(p *corev1.Pod) *batchv1.Job {
+func (c *Controller) controllingJob(p *corev1.Pod) *batchv1.Job {
 	ref := metav1.GetControllerOfNoCopy(p)
 	if ref == nil || ref.Kind != "Job" {
 		return nil
@@ -52,16 +52,16 @@ func (c *JobController) controllingJob(p *corev1.Pod) *batchv1.Job {
 }
 
 // claimants returns the Jobs whose selector matches an ownerless pod.
-func (c *JobController) claimants(p *corev1.Pod) []*batchv1.Job {
+func (c *Controller) claimants(p *corev1.Pod) []*batchv1.Job {
 	var jobs []*batchv1.Job
 	if j := c.jobByUID(job.NamedJob(p)); j != nil && j.Namespace == p.Namespace {
 		jobs = append(jobs, j)
 	}
-	byHand, err := c.jobIndex.ByIndex(jobsChoosingByHand, p.Namespace)
+	manualSelector, err := c.jobIndex.ByIndex(jobsWithManualSelector, p.Namespace)
 	if err != nil {
 		return jobs
 	}
-	for _, o := range byHand {
+	for _, o := range manualSelector {
 		j := o.(*batchv1.Job)
 		if s, err := metav1.LabelSelectorAsSelector(j.Spec.Selector); err == nil && s.Matches(labels.Set(p.Labels)) {
 			jobs = append(jobs, j)
@@ -71,7 +71,7 @@ func (c *JobController) claimants(p *corev1.Pod) []*batchv1.Job {
 }
 
 // podsFor returns every pod in the cache that may belong to j: those it controls, and those it might adopt.
-func (c *JobController) podsFor(j *batchv1.Job) ([]*corev1.Pod, error) {
+func (c *Controller) podsFor(j *batchv1.Job) ([]*corev1.Pod, error) {
 	index, key := informers.PodsMeantFor, string(j.UID)
 	if !job.HasGeneratedSelector(j) {
 		index, key = informers.PodsOwnerless, j.Namespace

@@ -16,7 +16,7 @@ import (
 )
 
 func TestPodsOfOtherNamespacesDoNotCountWhateverTheyReferTo(t *testing.T) {
-	s := newStory(t, JobConfig{})
+	s := newStory(t, Config{})
 	s.submit(func(*batchv1.Job) {})
 	s.pass(time.Second)
 	j := s.cluster.FindJob("default", "j")

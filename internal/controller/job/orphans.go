@@ -24,8 +24,8 @@ import (
 // Keys of the orphan queue name one pod, "pod/<namespace>/<name>", or all pods of a Job that has ended or is gone,
 // "job/<namespace>/<UID>".
 
-func onePod(p metav1.Object) string { return "pod/" + reconcile.KeyOf(p) }
-func ofJob(j *batchv1.Job) string   { return "job/" + j.Namespace + "/" + string(j.UID) }
+func podOrphanKey(p metav1.Object) string { return "pod/" + reconcile.KeyOf(p) }
+func jobOrphanKey(j *batchv1.Job) string  { return "job/" + j.Namespace + "/" + string(j.UID) }
 func splitOrphanKey(key string) (kind, namespace, value string) {
 	kind, rest, _ := strings.Cut(key, "/")
 	namespace, value, _ = strings.Cut(rest, "/")
@@ -33,7 +33,7 @@ func splitOrphanKey(key string) (kind, namespace, value string) {
 }
 
 // syncOrphans lets go of pods that carry the tracking finalizer for nobody.
-func (c *JobController) syncOrphans(ctx context.Context, key string) error {
+func (c *Controller) syncOrphans(ctx context.Context, key string) error {
 	kind, namespace, value := splitOrphanKey(key)
 	if kind == "pod" {
 		o, exists, err := c.pods.GetByKey(namespace + "/" + value)
@@ -50,19 +50,19 @@ func (c *JobController) syncOrphans(ctx context.Context, key string) error {
 	c.gate.Each(len(pods), func(i int) {
 		p := pods[i].(*corev1.Pod)
 		if errs[i] = c.freeOrphan(ctx, p); errs[i] != nil {
-			c.orphans.AddRateLimited(onePod(p))
+			c.orphans.AddRateLimited(podOrphanKey(p))
 		}
 	})
 	return nil // each pod that is left has a key of its own now
 }
 
 // freeOrphan takes the tracking finalizer off p unless a Job will still count it.
-func (c *JobController) freeOrphan(ctx context.Context, p *corev1.Pod) error {
+func (c *Controller) freeOrphan(ctx context.Context, p *corev1.Pod) error {
 	if !job.IsTracked(p) || c.freed.has(p.UID) {
 		return nil
 	}
 	owner := c.controllingJob(p)
-	elsewhere := owner == nil && c.cfg.OnlyMarked || owner != nil && c.elsewhere(owner)
+	elsewhere := owner == nil && c.cfg.OnlyMarked || owner != nil && c.managedElsewhere(owner)
 	if !job.IsOrphan(p, owner, elsewhere) {
 		return nil
 	}
@@ -70,7 +70,7 @@ func (c *JobController) freeOrphan(ctx context.Context, p *corev1.Pod) error {
 		if c.willBeAdopted(p) {
 			return nil
 		}
-		if gone, err := c.isReallyGone(ctx, p); err != nil || !gone {
+		if gone, err := c.confirmOwnerDeleted(ctx, p); err != nil || !gone {
 			return err
 		}
 	}
@@ -85,35 +85,35 @@ func (c *JobController) freeOrphan(ctx context.Context, p *corev1.Pod) error {
 //
 // Differs: upstream takes the finalizer off all the same, and puts it back when it adopts the pod; a pod that ends in between
 // is lost.
-func (c *JobController) willBeAdopted(p *corev1.Pod) bool {
+func (c *Controller) willBeAdopted(p *corev1.Pod) bool {
 	return metav1.GetControllerOfNoCopy(p) == nil && slices.ContainsFunc(c.claimants(p), func(j *batchv1.Job) bool {
-		return job.Finished(j) == nil && j.DeletionTimestamp == nil && !c.elsewhere(j)
+		return job.Finished(j) == nil && j.DeletionTimestamp == nil && !c.managedElsewhere(j)
 	})
 }
 
-// errStillThere says that the cache does not know a Job which exists.
-var errStillThere = errors.New("its Job exists and is not in the cache yet")
+// errOwnerNotCached says that the cache does not know a Job which exists.
+var errOwnerNotCached = errors.New("its Job exists and is not in the cache yet")
 
-// isReallyGone reports whether the Job that p's controller reference means is gone, also according to the API server: a Job
+// confirmOwnerDeleted reports whether the Job that p's controller reference means is gone, also according to the API server: a Job
 // that the cache does not know yet would miss the pod in its count.
 //
 // Differs: upstream believes its cache.
-func (c *JobController) isReallyGone(ctx context.Context, p *corev1.Pod) (bool, error) {
+func (c *Controller) confirmOwnerDeleted(ctx context.Context, p *corev1.Pod) (bool, error) {
 	ref := metav1.GetControllerOfNoCopy(p)
-	if ref == nil || c.states.hasEnded(ref.UID) {
+	if ref == nil || c.states.isDeleted(ref.UID) {
 		return true, nil
 	}
 	j, err := c.api.Job(ctx, p.Namespace, ref.Name)
 	switch {
 	case apierrors.IsNotFound(err), err == nil && j.UID != ref.UID:
 		if c.jobByUID(ref.UID) == nil { // the reference of a pod in another namespace may name a Job that goes on
-			c.states.end(ref.UID)
+			c.states.markDeleted(ref.UID)
 		}
 		return true, nil
 	case err != nil:
 		return false, fmt.Errorf("making sure that the Job of orphan pod %s is gone: %w", reconcile.KeyOf(p), err)
 	}
-	return false, fmt.Errorf("letting go of pod %s: %w", reconcile.KeyOf(p), errStillThere)
+	return false, fmt.Errorf("letting go of pod %s: %w", reconcile.KeyOf(p), errOwnerNotCached)
 }
 
 // freedPods are pods that have lost their tracking finalizer with the end of their Job, while the cache still shows it: the watch of
@@ -145,7 +145,7 @@ func (f *freedPods) forget(id types.UID) {
 }
 
 // noteFreed has a pod that was let go not looked at again until the cache knows.
-func (c *JobController) noteFreed(namespace string, pod job.PodKey) {
+func (c *Controller) noteFreed(namespace string, pod job.PodKey) {
 	c.freed.note(pod.UID)
 	o, exists, err := c.pods.GetByKey(namespace + "/" + pod.Name)
 	if err != nil || !exists || o.(*corev1.Pod).UID != pod.UID || !job.IsTracked(o.(*corev1.Pod)) {

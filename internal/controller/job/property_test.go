@@ -54,7 +54,7 @@ type storm struct {
 func newStorm(t *testing.T, seed uint64) *storm {
 	t.Helper()
 	rng := rand.New(rand.NewPCG(seed, 42))
-	s := &storm{t: t, rng: rng, seed: seed, w: newWorld(t, JobConfig{})}
+	s := &storm{t: t, rng: rng, seed: seed, w: newWorld(t, Config{})}
 	s.w.cfg.Options = job.DefaultOptions()
 	if rng.IntN(2) == 0 { // tight bounds, so that a few pods reach them
 		s.w.cfg.Options.MaxPerSync, s.w.cfg.Options.MaxUncounted = 3, 2

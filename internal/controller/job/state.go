@@ -17,25 +17,25 @@ import (
 // jobState is what is remembered of one Job, by UID, between its syncs. All of it can be had again from the API server; after
 // a restart it is.
 type jobState struct {
-	mistakes string       // in annotations, as last told
-	groups   job.Grouping // written by us; the caches may not have it yet
-	mu       sync.Mutex
-	pending  []podChange        // what the watch has told since the last sync, oldest first
-	written  string             // resource version of our last status write
-	closing  bool               // the status that ends the Job is being written, and its pods are being let go
-	created  map[types.UID]bool // made by us; the watch has not told of them yet
+	annotationErrors string       // in annotations, as last told
+	groups           job.Grouping // written by us; the caches may not have it yet
+	mu               sync.Mutex
+	pending          []podChange        // what the watch has told since the last sync, oldest first
+	written          string             // resource version of our last status write
+	closing          bool               // the status that ends the Job is being written, and its pods are being let go
+	created          map[types.UID]bool // made by us; the watch has not told of them yet
 
 	// What follows belongs to the worker that syncs the Job; the queue gives a key to one worker at a time.
 
-	ledger *job.Ledger
-	stored *batchv1.Job // the Job with the last status that we wrote
+	tracker *job.PodTracker
+	stored  *batchv1.Job // the Job with the last status that we wrote
 	// unresolved are creations whose answer was lost, by the name of the pod.
 	unresolved map[string]job.Creation
 
 	lastWrite  time.Time // of the status
 	dirtySince time.Time // since when the stored status has said less than it should; zero: it says all
-	refusal    string    // why the last creation was refused, so that it is told once
-	refusals   int       // how often in a row, each after the wait that the one before asked for
+	rejection  string    // why the last creation was refused, so that it is told once
+	rejections int       // how often in a row, each after the wait that the one before asked for
 	retryAt    time.Time // when the last refused creation is tried again, should nothing happen
 }
 
@@ -95,7 +95,7 @@ func (s *jobState) expected(uid types.UID) bool {
 	return known
 }
 
-// catchUp brings the ledger up to what the watch has told.
+// catchUp brings the tracker up to what the watch has told.
 func (s *jobState) catchUp() {
 	s.mu.Lock()
 	changes := s.pending
@@ -103,9 +103,9 @@ func (s *jobState) catchUp() {
 	s.mu.Unlock()
 	for _, c := range changes {
 		if c.gone {
-			s.ledger.Gone(c.pod.UID)
+			s.tracker.Gone(c.pod.UID)
 		} else {
-			s.ledger.Observe(c.pod)
+			s.tracker.Observe(c.pod)
 		}
 	}
 }
@@ -137,15 +137,15 @@ func newJobStates() *jobStates {
 	return &jobStates{byUID: map[types.UID]*jobState{}, ended: map[types.UID]bool{}}
 }
 
-// manyJobs is from how many Jobs at work on they share the API server so thinly that a quick one takes longer than GaugeDelay.
+// manyJobs is from how many Jobs at work on they share the API server so thinly that a quick one takes longer than PodCountUpdateDelay.
 const manyJobs = 32
 
 // gaugeDelay returns how long a mere number may be behind now.
-func (c *JobController) gaugeDelay() time.Duration {
+func (c *Controller) gaugeDelay() time.Duration {
 	if c.states.len() >= manyJobs {
-		return 4 * c.cfg.GaugeDelay
+		return 4 * c.cfg.PodCountUpdateDelay
 	}
-	return c.cfg.GaugeDelay
+	return c.cfg.PodCountUpdateDelay
 }
 
 // len returns how many Jobs are at work.
@@ -183,7 +183,7 @@ func (s *jobStates) drop(uid types.UID) {
 }
 
 // end notes that the Job with that UID is gone.
-func (s *jobStates) end(uid types.UID) {
+func (s *jobStates) markDeleted(uid types.UID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.byUID, uid)
@@ -198,7 +198,7 @@ func (s *jobStates) end(uid types.UID) {
 	}
 }
 
-func (s *jobStates) hasEnded(uid types.UID) bool {
+func (s *jobStates) isDeleted(uid types.UID) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.ended[uid]

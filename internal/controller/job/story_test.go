@@ -29,7 +29,7 @@ type story struct {
 	began   time.Time
 }
 
-func newStory(t *testing.T, cfg JobConfig) *story {
+func newStory(t *testing.T, cfg Config) *story {
 	t.Helper()
 	w := newWorld(t, cfg)
 	return &story{world: w, began: w.clock.Now()}
@@ -134,7 +134,7 @@ func (s *story) firstPod() *corev1.Pod {
 }
 
 func TestStorySinglePod(t *testing.T) {
-	s := newStory(t, JobConfig{})
+	s := newStory(t, Config{})
 	s.turn("a user creates a Job", func() { s.submit(func(*batchv1.Job) {}) })
 	s.after(100 * time.Millisecond)
 	s.turn("its pod ends well", func() { s.cluster.Finish(s.firstPod(), 0) })
@@ -143,7 +143,7 @@ func TestStorySinglePod(t *testing.T) {
 }
 
 func TestStoryFailsTwiceThenSucceeds(t *testing.T) {
-	s := newStory(t, JobConfig{})
+	s := newStory(t, Config{})
 	s.turn("a user creates a Job", func() { s.submit(func(*batchv1.Job) {}) })
 	s.turn("its pod runs and is ready", func() { s.cluster.Start(s.firstPod(), true) })
 	s.after(2 * time.Second)
@@ -156,7 +156,7 @@ func TestStoryFailsTwiceThenSucceeds(t *testing.T) {
 }
 
 func TestStoryBackoffLimit(t *testing.T) {
-	s := newStory(t, JobConfig{})
+	s := newStory(t, Config{})
 	s.turn("a user creates a Job that may fail once", func() { s.submit(func(j *batchv1.Job) { j.Spec.BackoffLimit = ptr.To[int32](1) }) })
 	s.turn("its pod fails", func() { s.cluster.Finish(s.firstPod(), 1) })
 	s.after(11 * time.Second)
@@ -166,7 +166,7 @@ func TestStoryBackoffLimit(t *testing.T) {
 }
 
 func TestStoryBackoffOutlivesTheController(t *testing.T) {
-	s := newStory(t, JobConfig{})
+	s := newStory(t, Config{})
 	s.turn("a user creates a Job", func() { s.submit(func(*batchv1.Job) {}) })
 	s.turn("its pod fails", func() { s.cluster.Finish(s.firstPod(), 1) })
 	s.after(11 * time.Second)
@@ -179,7 +179,7 @@ func TestStoryBackoffOutlivesTheController(t *testing.T) {
 }
 
 func TestStorySuspendAndResume(t *testing.T) {
-	s := newStory(t, JobConfig{})
+	s := newStory(t, Config{})
 	s.turn("a user creates a suspended Job", func() {
 		s.submit(func(j *batchv1.Job) {
 			j.Spec.Suspend, j.Spec.Parallelism, j.Spec.Completions = ptr.To(true), ptr.To[int32](2), ptr.To[int32](2)
@@ -205,7 +205,7 @@ func TestStorySuspendAndResume(t *testing.T) {
 }
 
 func TestStoryIndexed(t *testing.T) {
-	s := newStory(t, JobConfig{})
+	s := newStory(t, Config{})
 	s.turn("a user creates an Indexed Job of four, two at a time", func() {
 		s.submit(func(j *batchv1.Job) {
 			j.Spec.CompletionMode = ptr.To(batchv1.IndexedCompletion)
@@ -224,7 +224,7 @@ func TestStoryIndexed(t *testing.T) {
 }
 
 func TestStoryBackoffLimitPerIndex(t *testing.T) {
-	s := newStory(t, JobConfig{})
+	s := newStory(t, Config{})
 	s.turn("a user creates an Indexed Job of three whose indexes may fail once each", func() {
 		s.submit(func(j *batchv1.Job) {
 			j.Spec.CompletionMode = ptr.To(batchv1.IndexedCompletion)
@@ -244,7 +244,7 @@ func TestStoryBackoffLimitPerIndex(t *testing.T) {
 func TestStoryEviction(t *testing.T) {
 	for name, policy := range map[string]batchv1.PodReplacementPolicy{"AtOnce": batchv1.TerminatingOrFailed, "OnceFailed": batchv1.Failed} {
 		t.Run(name, func(t *testing.T) {
-			s := newStory(t, JobConfig{})
+			s := newStory(t, Config{})
 			s.turn("a user creates a Job", func() { s.submit(func(j *batchv1.Job) { j.Spec.PodReplacementPolicy = &policy }) })
 			s.turn("its pod runs", func() { s.cluster.Start(s.firstPod(), true) })
 			s.after(2 * time.Second)
@@ -266,7 +266,7 @@ func TestStoryEviction(t *testing.T) {
 }
 
 func TestStoryQuota(t *testing.T) {
-	s := newStory(t, JobConfig{})
+	s := newStory(t, Config{})
 	s.cluster.Quota = 1
 	s.turn("a user creates a Job of three where only one pod may be", func() {
 		s.submit(func(j *batchv1.Job) { j.Spec.Parallelism, j.Spec.Completions = ptr.To[int32](3), ptr.To[int32](3) })
@@ -284,7 +284,7 @@ func TestStoryQuota(t *testing.T) {
 }
 
 func TestStoryPodWebhookDown(t *testing.T) {
-	s := newStory(t, JobConfig{})
+	s := newStory(t, Config{})
 	s.cluster.PodWebhookDown = true
 	s.turn("a user creates a Job while nobody answers for the webhook of pods", func() { s.submit(func(*batchv1.Job) {}) })
 	s.after(10 * time.Minute)
@@ -295,7 +295,7 @@ func TestStoryPodWebhookDown(t *testing.T) {
 }
 
 func TestStoryForegroundDeletion(t *testing.T) {
-	s := newStory(t, JobConfig{})
+	s := newStory(t, Config{})
 	s.turn("a user creates a Job", func() { s.submit(func(*batchv1.Job) {}) })
 	s.turn("its pod runs", func() { s.cluster.Start(s.firstPod(), true) })
 	s.after(2 * time.Second)
@@ -313,7 +313,7 @@ func TestStoryForegroundDeletion(t *testing.T) {
 }
 
 func TestStoryDeletedInTheBackground(t *testing.T) {
-	s := newStory(t, JobConfig{})
+	s := newStory(t, Config{})
 	s.turn("a user creates a Job", func() { s.submit(func(*batchv1.Job) {}) })
 	s.turn("its pod runs", func() { s.cluster.Start(s.firstPod(), true) })
 	s.turn("the user deletes it", func() { s.cluster.Remove("default", "j") })
@@ -327,7 +327,7 @@ func TestStoryDeletedInTheBackground(t *testing.T) {
 }
 
 func TestStoryTimeToLive(t *testing.T) {
-	s := newStory(t, JobConfig{})
+	s := newStory(t, Config{})
 	s.turn("a user creates a Job that is kept for a minute", func() { s.submit(func(j *batchv1.Job) { j.Spec.TTLSecondsAfterFinished = ptr.To[int32](60) }) })
 	s.turn("its pod ends well", func() { s.cluster.Finish(s.firstPod(), 0) })
 	s.after(59 * time.Second)
@@ -337,7 +337,7 @@ func TestStoryTimeToLive(t *testing.T) {
 }
 
 func TestStoryWorkQueue(t *testing.T) {
-	s := newStory(t, JobConfig{})
+	s := newStory(t, Config{})
 	s.turn("a user creates a work-queue Job of three", func() { s.submit(func(j *batchv1.Job) { j.Spec.Parallelism = ptr.To[int32](3) }) })
 	s.turn("the first finds the queue empty", func() { s.cluster.Finish(s.firstPod(), 0) })
 	s.after(2 * time.Second)
@@ -348,7 +348,7 @@ func TestStoryWorkQueue(t *testing.T) {
 }
 
 func TestStoryBackoffOfOnesOwn(t *testing.T) {
-	s := newStory(t, JobConfig{})
+	s := newStory(t, Config{})
 	s.turn("a user creates a Job that is to be tried again after 2 s, then 4 s", func() {
 		s.submit(func(j *batchv1.Job) { j.Annotations = map[string]string{job.BackoffAnnotation: "base=2s,max=4s"} })
 	})
@@ -362,7 +362,7 @@ func TestStoryBackoffOfOnesOwn(t *testing.T) {
 }
 
 func TestStoryAPodThatDoesNotStartCountsAsFailed(t *testing.T) {
-	s := newStory(t, JobConfig{})
+	s := newStory(t, Config{})
 	s.turn("a user creates a Job whose pods must start within a minute, and that may fail once", func() {
 		s.submit(func(j *batchv1.Job) {
 			j.Annotations = map[string]string{job.StartTimeoutAnnotation: "1m"}
@@ -379,7 +379,7 @@ func TestStoryAPodThatDoesNotStartCountsAsFailed(t *testing.T) {
 }
 
 func TestStoryAnAnnotationThatCannotBeReadIsToldOnce(t *testing.T) {
-	s := newStory(t, JobConfig{})
+	s := newStory(t, Config{})
 	s.turn("a user creates a Job with an annotation that makes no sense", func() {
 		s.submit(func(j *batchv1.Job) { j.Annotations = map[string]string{job.BackoffAnnotation: "soon"} })
 	})

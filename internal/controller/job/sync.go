@@ -29,7 +29,7 @@ const maxRounds = 4
 const unseenCheck = 5 * time.Second
 
 // syncJob looks at one Job and does what is to be done now.
-func (c *JobController) syncJob(ctx context.Context, key string) error {
+func (c *Controller) syncJob(ctx context.Context, key string) error {
 	namespace, name, err := cache.SplitMetaNamespaceKey(key)
 	if err != nil || namespace == "" || name == "" {
 		return fmt.Errorf("reading the key %q of a Job: want namespace/name", key)
@@ -42,7 +42,7 @@ func (c *JobController) syncJob(ctx context.Context, key string) error {
 	if err != nil {
 		return fmt.Errorf("reading Job %s from the cache: %w", key, err)
 	}
-	if c.elsewhere(cached) {
+	if c.managedElsewhere(cached) {
 		return nil
 	}
 	if job.Finished(cached) != nil {
@@ -60,8 +60,8 @@ func (c *JobController) syncJob(ctx context.Context, key string) error {
 		c.events.Event(j, corev1.EventTypeWarning, job.ReasonUnknownCompletionMode, job.MessageUnknownMode)
 		return nil
 	}
-	if isNew || state.ledger == nil {
-		if err := c.openLedger(ctx, state, j); err != nil {
+	if isNew || state.tracker == nil {
+		if err := c.initTracker(ctx, state, j); err != nil {
 			return err
 		}
 	}
@@ -71,9 +71,9 @@ func (c *JobController) syncJob(ctx context.Context, key string) error {
 	return err
 }
 
-// openLedger makes the ledger of a Job from the pods in the cache. What the watch tells meanwhile is noted already.
-func (c *JobController) openLedger(ctx context.Context, state *jobState, j *batchv1.Job) error {
-	ledger, err := job.NewLedger(j)
+// initTracker makes the tracker of a Job from the pods in the cache. What the watch tells meanwhile is noted already.
+func (c *Controller) initTracker(ctx context.Context, state *jobState, j *batchv1.Job) error {
+	tracker, err := job.NewPodTracker(j)
 	if err != nil {
 		return err
 	}
@@ -94,15 +94,15 @@ func (c *JobController) openLedger(ctx context.Context, state *jobState, j *batc
 			}
 			p = live
 		}
-		ledger.Observe(p)
+		tracker.Observe(p)
 	}
-	state.ledger = ledger
+	state.tracker = tracker
 	return nil
 }
 
 // jobSync is one look at one Job.
 type jobSync struct {
-	c     *JobController
+	c     *Controller
 	key   string
 	state *jobState
 	job   *batchv1.Job // changes with every write
@@ -114,21 +114,21 @@ type jobSync struct {
 	wakeIn   time.Duration
 	lazy     bool
 
-	mu   sync.Mutex // guards ledger, errs and wake while requests run beside each other
+	mu   sync.Mutex // guards tracker, errs and wake while requests run beside each other
 	errs []error
 }
 
 func (s *jobSync) run(ctx context.Context) error {
 	s.readExtras()
-	ledger := s.state.ledger
+	tracker := s.state.tracker
 	s.state.catchUp()
-	if err := ledger.Follow(s.job); err != nil {
+	if err := tracker.Follow(s.job); err != nil {
 		return fmt.Errorf("following Job %s: %w", s.key, err)
 	}
 	if job.IsSuspended(s.job) {
-		ledger.Pause()
+		tracker.Pause()
 	} else {
-		ledger.Begin(s.c.clock.Now())
+		tracker.Begin(s.c.clock.Now())
 	}
 	s.dropUnseen()
 	if err := s.resolve(ctx); err != nil {
@@ -137,7 +137,7 @@ func (s *jobSync) run(ctx context.Context) error {
 	if err := s.claim(ctx); err != nil {
 		return err
 	}
-	ledger.Fold()
+	tracker.Fold()
 	if err := s.group(ctx); err != nil {
 		return err
 	}
@@ -155,11 +155,11 @@ func (s *jobSync) run(ctx context.Context) error {
 		s.fail(err)
 		return errors.Join(s.errs...)
 	}
-	if s.state.ledger == nil {
+	if s.state.tracker == nil {
 		return nil // the Job has ended
 	}
 	s.wake(plan.After, false)
-	if len(ledger.Unseen()) > 0 {
+	if len(tracker.Unseen()) > 0 {
 		s.wake(unseenCheck, true)
 	}
 	s.arm()
@@ -168,7 +168,7 @@ func (s *jobSync) run(ctx context.Context) error {
 
 func (s *jobSync) observed() job.Observed {
 	return job.Observed{
-		Job: s.job, Pods: s.state.ledger, Now: s.c.clock.Now(), Settled: len(s.state.unresolved) == 0, Options: s.extras.On(s.c.cfg.Options),
+		Job: s.job, Pods: s.state.tracker, Now: s.c.clock.Now(), Settled: len(s.state.unresolved) == 0, Options: s.extras.On(s.c.cfg.Options),
 	}
 }
 
@@ -177,10 +177,10 @@ func (s *jobSync) readExtras() {
 	var problems []string
 	s.extras, problems = job.ExtrasOf(s.job)
 	text := strings.Join(problems, "; ")
-	if text != "" && text != s.state.mistakes {
+	if text != "" && text != s.state.annotationErrors {
 		s.event(corev1.EventTypeWarning, job.ReasonInvalidAnnotation, "%s", text)
 	}
-	s.state.mistakes = text
+	s.state.annotationErrors = text
 }
 
 // wake asks for the next look after d at the latest; 0 asks for nothing.
@@ -202,7 +202,7 @@ func (s *jobSync) arm() {
 
 // dropUnseen forgets pods that we have made and that are gone before the watch has told of them.
 func (s *jobSync) dropUnseen() {
-	unseen := s.state.ledger.Unseen()
+	unseen := s.state.tracker.Unseen()
 	if len(unseen) == 0 {
 		return
 	}
@@ -213,7 +213,7 @@ func (s *jobSync) dropUnseen() {
 		}
 		if informers.IsKnown(p, seen) {
 			s.c.log.Debug("Pod is gone before it was seen", "job", s.key, "pod", reconcile.KeyOf(p))
-			s.state.ledger.Gone(p.UID)
+			s.state.tracker.Gone(p.UID)
 		}
 	}
 }
@@ -228,9 +228,9 @@ func (s *jobSync) resolve(ctx context.Context) error {
 			staleSyncSkips.WithLabelValues("", "pods").Inc()
 			return fmt.Errorf("finding out whether pod %q was created: %w", name, err)
 		case metav1.IsControlledBy(p, s.job):
-			s.state.ledger.Created(p)
+			s.state.tracker.Created(p)
 		default:
-			s.state.ledger.MarkTaken(name)
+			s.state.tracker.MarkTaken(name)
 		}
 		delete(s.state.unresolved, name)
 	}
@@ -239,7 +239,7 @@ func (s *jobSync) resolve(ctx context.Context) error {
 
 // claim adopts and releases pods. It stops the sync at the first one that cannot be: nothing must be counted before.
 func (s *jobSync) claim(ctx context.Context) error {
-	claims := job.Claim(s.state.ledger)
+	claims := job.Claim(s.state.tracker)
 	if len(claims.Adopt) > 0 {
 		live, err := s.c.api.Job(ctx, s.job.Namespace, s.job.Name)
 		switch {
@@ -270,14 +270,14 @@ func (s *jobSync) claim(ctx context.Context) error {
 	return nil
 }
 
-// claimed tells the ledger of the answer to an adoption or release. A pod that is no more, or not the one that was meant, is
+// claimed tells the tracker of the answer to an adoption or release. A pod that is no more, or not the one that was meant, is
 // no failure.
 func (s *jobSync) claimed(p *corev1.Pod, pod job.PodKey, err error) error {
 	switch {
 	case err == nil && p.UID == pod.UID:
-		s.state.ledger.Observe(p)
+		s.state.tracker.Observe(p)
 	case err == nil, apierrors.IsNotFound(err), apierrors.IsConflict(err), apierrors.IsInvalid(err):
-		s.state.ledger.Gone(pod.UID)
+		s.state.tracker.Gone(pod.UID)
 	default:
 		return err
 	}
@@ -321,7 +321,7 @@ func (s *jobSync) account(ctx context.Context) (upToDate bool, err error) {
 // close ends the memory of a Job that has ended. What was written stays until the cache knows of it, so that a late message of
 // the watch cannot wake the Job up again.
 func (s *jobSync) close() {
-	s.state.ledger = nil
+	s.state.tracker = nil
 	s.state.setClosing(false)
 	if cached, err := s.c.jobs.Jobs(s.job.Namespace).Get(s.job.Name); err != nil || cached.UID != s.job.UID || job.Finished(cached) != nil {
 		s.c.states.drop(s.job.UID)
@@ -338,7 +338,7 @@ func (s *jobSync) store(ctx context.Context, a job.Accounting) (stored bool, err
 	version, err := s.c.api.StoreStatus(ctx, next)
 	if err != nil {
 		s.reopen()
-		return false, s.notStored(ctx, err)
+		return false, s.handleStatusError(ctx, err)
 	}
 	s.c.rush.Forget(s.key)
 	before := &s.job.Status
@@ -346,7 +346,7 @@ func (s *jobSync) store(ctx context.Context, a job.Accounting) (stored bool, err
 	s.job, s.state.stored = next, next
 	s.state.setWritten(version)
 	s.state.lastWrite, s.state.dirtySince = s.c.clock.Now(), time.Time{}
-	if err := s.state.ledger.Follow(next); err != nil {
+	if err := s.state.tracker.Follow(next); err != nil {
 		return false, fmt.Errorf("following Job %s: %w", s.key, err)
 	}
 	s.c.log.Debug("Stored status", "job", s.key, "because", a.Because, "active", next.Status.Active, "succeeded", next.Status.Succeeded, "failed", next.Status.Failed)
@@ -366,8 +366,8 @@ func (s *jobSync) reopen() {
 	}
 }
 
-// notStored has the Job looked at as it really is, where a status was refused because somebody else has changed it.
-func (s *jobSync) notStored(ctx context.Context, err error) error {
+// handleStatusError has the Job looked at as it really is, where a status was refused because somebody else has changed it.
+func (s *jobSync) handleStatusError(ctx context.Context, err error) error {
 	switch {
 	case apierrors.IsNotFound(err):
 		return nil // deleted: the watch will tell
@@ -413,7 +413,7 @@ func (s *jobSync) untrack(ctx context.Context, pods []job.Untracking, final bool
 			return
 		}
 		if final {
-			s.c.orphans.AddRateLimited(onePod(&metav1.ObjectMeta{Namespace: s.job.Namespace, Name: pods[i].Pod.Name}))
+			s.c.orphans.AddRateLimited(podOrphanKey(&metav1.ObjectMeta{Namespace: s.job.Namespace, Name: pods[i].Pod.Name}))
 			return
 		}
 		s.fail(fmt.Errorf("taking the tracking finalizer off pod %q: %w", pods[i].Pod.Name, err))
@@ -427,7 +427,7 @@ func (s *jobSync) untrackOne(ctx context.Context, pod job.PodKey) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.state.ledger.MarkUntracked(pod.UID)
+	s.state.tracker.MarkUntracked(pod.UID)
 	return nil
 }
 

@@ -15,7 +15,7 @@ import (
 )
 
 // expire has a Job that has ended and may not stay for ever looked at.
-func (c *JobController) expire(j *batchv1.Job) {
+func (c *Controller) expire(j *batchv1.Job) {
 	if j.DeletionTimestamp == nil && j.Spec.TTLSecondsAfterFinished != nil && job.Finished(j) != nil {
 		c.expired.Add(reconcile.KeyOf(j))
 	}
@@ -23,7 +23,7 @@ func (c *JobController) expire(j *batchv1.Job) {
 
 // syncExpired deletes a finished Job once its time to live is over. It believes only the API server, because the time may
 // have been changed.
-func (c *JobController) syncExpired(ctx context.Context, key string) error {
+func (c *Controller) syncExpired(ctx context.Context, key string) error {
 	namespace, name, err := cache.SplitMetaNamespaceKey(key)
 	if err != nil {
 		return fmt.Errorf("reading the key %q of a Job: %w", key, err)
@@ -58,7 +58,7 @@ func (c *JobController) syncExpired(ctx context.Context, key string) error {
 }
 
 // ttlOver reports whether j must go now. Where its time comes later, it has j looked at again then.
-func (c *JobController) ttlOver(key string, j *batchv1.Job) (bool, error) {
+func (c *Controller) ttlOver(key string, j *batchv1.Job) (bool, error) {
 	at, limited, err := job.Expiry(j)
 	if err != nil || !limited {
 		return false, err

@@ -33,9 +33,9 @@ type world struct {
 	t       *testing.T
 	cluster *simulate.Cluster
 	clock   *clocktesting.FakeClock
-	cfg     JobConfig
+	cfg     Config
 
-	c          *JobController
+	c          *Controller
 	jobCache   cache.Indexer
 	podCache   cache.Indexer
 	seenJobs   int64
@@ -47,7 +47,7 @@ type world struct {
 	lastErrors []error
 }
 
-func newWorld(t *testing.T, cfg JobConfig) *world {
+func newWorld(t *testing.T, cfg Config) *world {
 	t.Helper()
 	w := &world{t: t, cluster: simulate.New(reconciletest.Start), clock: clocktesting.NewFakeClock(reconciletest.Start), cfg: cfg}
 	w.start()
@@ -56,7 +56,7 @@ func newWorld(t *testing.T, cfg JobConfig) *world {
 
 // start begins a controller that knows nothing yet, as after a restart of its process, and lets it list the cluster.
 func (w *world) start() {
-	w.c = newJobController(w.cfg, simulatedAPI{w.cluster}, w, w.clock, slog.New(slog.DiscardHandler))
+	w.c = newController(w.cfg, simulatedAPI{w.cluster}, w, w.clock, slog.New(slog.DiscardHandler))
 	w.c.gate = reconcile.NewSemaphore(1) // one request after the other, so that runs can be repeated
 	w.queues = map[string]*reconciletest.ManualQueue{}
 	for name, q := range map[string]*reconcile.KeyQueue{"job": &w.c.queue, "orphans": &w.c.orphans, "expired": &w.c.expired} {

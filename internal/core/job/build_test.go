@@ -197,7 +197,7 @@ type scene struct {
 // observe returns what a controller that has just begun would see.
 func (sc scene) observe(t *testing.T) Observed {
 	t.Helper()
-	l, err := NewLedger(sc.job)
+	l, err := NewPodTracker(sc.job)
 	if err != nil {
 		t.Fatal(err)
 	}

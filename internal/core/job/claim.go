@@ -93,7 +93,7 @@ type Adoption struct {
 }
 
 // Claim returns which pods to adopt and to release.
-func Claim(l *Ledger) Claims {
+func Claim(l *PodTracker) Claims {
 	var c Claims
 	if len(l.claims) == 0 {
 		return c

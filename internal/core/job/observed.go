@@ -15,7 +15,7 @@ import (
 // Observed is everything one decision may look at. Nothing in this package changes it.
 type Observed struct {
 	Job     *batchv1.Job // the newest version known, not finished
-	Pods    *Ledger      // follows Job
+	Pods    *PodTracker  // follows Job
 	Now     time.Time    // the one instant of this decision
 	Settled bool         // the outcome of every earlier write of ours is known
 	Options Options
@@ -56,7 +56,7 @@ func (o Observed) startTime() *time.Time {
 	return &o.Now
 }
 
-// tally is what the stored status and the ledger say together, each pod once.
+// tally is what the stored status and the tracker say together, each pod once.
 type tally struct {
 	listedSucceeded map[types.UID]bool // named in the stored status
 	listedFailed    map[types.UID]bool
@@ -122,7 +122,7 @@ func uidSet(uids []types.UID) map[types.UID]bool {
 //
 // Differs: an index with a success and a final failure has succeeded; upstream lists it as both and the API server refuses
 // the status.
-func (t *tally) judgeIndexes(l *Ledger) {
+func (t *tally) judgeIndexes(l *PodTracker) {
 	t.failedIndexes = l.failedIndexes.Clone()
 	var candidates []*entry
 	for _, e := range l.over {

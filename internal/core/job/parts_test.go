@@ -385,7 +385,7 @@ func TestCadence(t *testing.T) {
 	}
 }
 
-// TestALedgerFollowsAsIfItWereMadeAnew compares a ledger that has followed many changes with one made from what is left.
+// TestALedgerFollowsAsIfItWereMadeAnew compares a tracker that has followed many changes with one made from what is left.
 func TestALedgerFollowsAsIfItWereMadeAnew(t *testing.T) {
 	phases := []corev1.PodPhase{corev1.PodPending, corev1.PodRunning, corev1.PodSucceeded, corev1.PodFailed}
 	for seed := range uint64(200) {
@@ -398,7 +398,7 @@ func TestALedgerFollowsAsIfItWereMadeAnew(t *testing.T) {
 			options = append(options, failurePolicy(exitCodes(batchv1.PodFailurePolicyActionFailJob, batchv1.PodFailurePolicyOnExitCodesOpIn, 3)))
 		}
 		j := newJob(options...)
-		l, err := NewLedger(j)
+		l, err := NewPodTracker(j)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -434,7 +434,7 @@ func TestALedgerFollowsAsIfItWereMadeAnew(t *testing.T) {
 				present[p.UID] = p
 			}
 		}
-		fresh, err := NewLedger(j)
+		fresh, err := NewPodTracker(j)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -442,7 +442,7 @@ func TestALedgerFollowsAsIfItWereMadeAnew(t *testing.T) {
 			fresh.Observe(p)
 		}
 		if diff := cmp.Diff(summary(fresh), summary(l)); diff != "" {
-			t.Fatalf("seed %d: ledger (-made anew +followed):\n%s", seed, diff)
+			t.Fatalf("seed %d: tracker (-made anew +followed):\n%s", seed, diff)
 		}
 	}
 }
@@ -451,8 +451,8 @@ func itoa(n int) string {
 	return string(append([]byte(nil), []byte{byte('0' + n/100%10), byte('0' + n/10%10), byte('0' + n%10)}...))
 }
 
-// summary is everything that a decision reads from a ledger.
-func summary(l *Ledger) map[string]any {
+// summary is everything that a decision reads from a tracker.
+func summary(l *PodTracker) map[string]any {
 	names := func(m map[types.UID]*entry) []string {
 		var ns []string
 		for _, e := range m {

@@ -56,7 +56,7 @@ func wantedPods(j *batchv1.Job, succeeded, active int) int {
 
 // surplus returns the active pods that must go: where the Job is Indexed those without a place in it, whatever their number,
 // then the least worthy ones until there are n.
-func (l *Ledger) surplus(n int) []*entry {
+func (l *PodTracker) surplus(n int) []*entry {
 	if n == 0 && l.unnumbered == 0 && l.doubled == 0 {
 		return nil
 	}
@@ -160,7 +160,7 @@ func (p *Plan) createPerIndex(o Observed, t *tally, n int, cause CreationCause) 
 }
 
 // freeIndexes returns the indexes that want a pod, lowest first.
-func (l *Ledger) freeIndexes(t *tally) func(yield func(int) bool) {
+func (l *PodTracker) freeIndexes(t *tally) func(yield func(int) bool) {
 	occupied := t.succeededIndexes.Clone()
 	occupied.AddSet(&t.failedIndexes)
 	occupied.AddSet(&l.activeSet)

@@ -18,12 +18,12 @@ import (
 	"github.com/drover-dev/drover/internal/core/podstate"
 )
 
-// Ledger is what is known of the pods of one Job. It follows them one by one: what the watch tells through Observe and Gone,
+// PodTracker is what is known of the pods of one Job. It follows them one by one: what the watch tells through Observe and Gone,
 // what our own writes have done through Observe, MarkDeleting and MarkUntracked, at once and without waiting for the watch.
 // It therefore never forgets a write of ours, and an old version of a pod never replaces a newer one.
 //
-// A Ledger belongs to one goroutine at a time.
-type Ledger struct {
+// A PodTracker belongs to one goroutine at a time.
+type PodTracker struct {
 	shape   shape
 	entries map[types.UID]*entry
 	names   map[string]types.UID
@@ -71,7 +71,7 @@ type shape struct {
 	deleting        bool
 }
 
-// entry is one pod in the ledger.
+// entry is one pod in the tracker.
 type entry struct {
 	pod       *corev1.Pod // shared with the informer: read only
 	deleting  bool        // we have deleted it; the watch may not know yet
@@ -79,7 +79,7 @@ type entry struct {
 	untracked bool        // we have taken its finalizer off
 	unseen    bool
 	folded    bool
-	slot      int // position in Ledger.active, or -1
+	slot      int // position in PodTracker.active, or -1
 
 	state    state
 	ready    bool
@@ -109,9 +109,9 @@ const (
 	unrelated
 )
 
-// NewLedger returns a ledger for j that knows no pods yet. j needs a valid selector.
-func NewLedger(j *batchv1.Job) (*Ledger, error) {
-	l := &Ledger{
+// NewPodTracker returns a tracker for j that knows no pods yet. j needs a valid selector.
+func NewPodTracker(j *batchv1.Job) (*PodTracker, error) {
+	l := &PodTracker{
 		entries: map[types.UID]*entry{}, names: map[string]types.UID{},
 		over: map[types.UID]*entry{}, failJob: map[types.UID]*entry{}, claims: map[types.UID]*entry{}, unseen: map[types.UID]*entry{},
 		activeAt: map[int]int{}, endingAt: map[int]int{}, next: map[int]int{}, taken: map[string]bool{},
@@ -119,9 +119,9 @@ func NewLedger(j *batchv1.Job) (*Ledger, error) {
 	return l, l.Follow(j)
 }
 
-// Follow tells the ledger of a new version of the Job. It costs something only when a part that decides how pods are read
-// has changed. It fails when the selector is invalid, and then leaves the ledger as it was.
-func (l *Ledger) Follow(j *batchv1.Job) error {
+// Follow tells the tracker of a new version of the Job. It costs something only when a part that decides how pods are read
+// has changed. It fails when the selector is invalid, and then leaves the tracker as it was.
+func (l *PodTracker) Follow(j *batchv1.Job) error {
 	sh, err := shapeOf(j, l.shape)
 	if err != nil {
 		return err
@@ -179,9 +179,9 @@ func (s shape) equal(o shape) bool {
 	return reflect.DeepEqual(s, o)
 }
 
-// Observe tells the ledger of a version of a pod, from the watch or from the answer to a write. A version older than the one
+// Observe tells the tracker of a version of a pod, from the watch or from the answer to a write. A version older than the one
 // that is known is passed over. It reports whether a decision could come out differently now.
-func (l *Ledger) Observe(p *corev1.Pod) bool {
+func (l *PodTracker) Observe(p *corev1.Pod) bool {
 	e := l.entries[p.UID]
 	if e == nil {
 		e = &entry{pod: p, slot: -1}
@@ -207,7 +207,7 @@ func (l *Ledger) Observe(p *corev1.Pod) bool {
 }
 
 // Created is Observe for the answer to a create of our own: the pod counts from now on, although the watch has not told of it.
-func (l *Ledger) Created(p *corev1.Pod) {
+func (l *PodTracker) Created(p *corev1.Pod) {
 	if l.entries[p.UID] != nil {
 		return // the watch was faster
 	}
@@ -223,8 +223,8 @@ func older(a, b *corev1.Pod) bool {
 	return err == nil && c < 0
 }
 
-// Gone tells the ledger that a pod is no more. It reports whether the pod was known.
-func (l *Ledger) Gone(uid types.UID) bool {
+// Gone tells the tracker that a pod is no more. It reports whether the pod was known.
+func (l *PodTracker) Gone(uid types.UID) bool {
 	e := l.entries[uid]
 	if e == nil {
 		return false
@@ -239,16 +239,16 @@ func (l *Ledger) Gone(uid types.UID) bool {
 }
 
 // MarkDeleting notes that the API server has taken our request to delete a pod.
-func (l *Ledger) MarkDeleting(d Deletion) {
+func (l *PodTracker) MarkDeleting(d Deletion) {
 	l.mark(d.Pod.UID, func(e *entry) { e.deleting, e.stopped = true, !d.Late })
 }
 
 // MarkUntracked notes that the API server has taken the tracking finalizer off a pod at our request.
-func (l *Ledger) MarkUntracked(uid types.UID) {
+func (l *PodTracker) MarkUntracked(uid types.UID) {
 	l.mark(uid, func(e *entry) { e.untracked = true })
 }
 
-func (l *Ledger) mark(uid types.UID, set func(*entry)) {
+func (l *PodTracker) mark(uid types.UID, set func(*entry)) {
 	if e := l.entries[uid]; e != nil {
 		l.unlist(e)
 		set(e)
@@ -257,11 +257,11 @@ func (l *Ledger) mark(uid types.UID, set func(*entry)) {
 }
 
 // MarkTaken notes that a name in the Job's namespace belongs to somebody else's pod.
-func (l *Ledger) MarkTaken(name string) { l.taken[name] = true }
+func (l *PodTracker) MarkTaken(name string) { l.taken[name] = true }
 
 // Unseen returns the pods that are known from our own creates only, with the version that the create returned. Once the watch
 // has passed that version without telling of such a pod, it is gone.
-func (l *Ledger) Unseen() []*corev1.Pod {
+func (l *PodTracker) Unseen() []*corev1.Pod {
 	var pods []*corev1.Pod
 	for _, e := range l.unseen {
 		pods = append(pods, e.pod)
@@ -271,10 +271,10 @@ func (l *Ledger) Unseen() []*corev1.Pod {
 }
 
 // Len returns how many pods belong to the Job, whatever has become of them.
-func (l *Ledger) Len() int { return len(l.entries) - len(l.claims) }
+func (l *PodTracker) Len() int { return len(l.entries) - len(l.claims) }
 
 // Tracked returns the pods that still carry the tracking finalizer as far as is known, in the order of their names.
-func (l *Ledger) Tracked() []PodKey {
+func (l *PodTracker) Tracked() []PodKey {
 	var keys []PodKey
 	for uid, e := range l.entries {
 		if e.tracked {
@@ -286,21 +286,21 @@ func (l *Ledger) Tracked() []PodKey {
 }
 
 // Begin notes that the Job is at work at now. The first instant after a Restart counts.
-func (l *Ledger) Begin(now time.Time) {
+func (l *PodTracker) Begin(now time.Time) {
 	if l.started.IsZero() {
 		l.started = now
 	}
 }
 
 // Pause forgets the instant noted by Begin: the Job is suspended.
-func (l *Ledger) Pause() { l.started = time.Time{} }
+func (l *PodTracker) Pause() { l.started = time.Time{} }
 
 // Fold adds the pods that have ended since the last call to the record of consecutive failures. Those seen in one call are
 // judged together.
 //
 // Differs: upstream keeps the record in memory only. Here the first call after a restart judges all ended pods that are still
 // there, so that a Job in back-off stays in it.
-func (l *Ledger) Fold() {
+func (l *PodTracker) Fold() {
 	if len(l.toFold) == 0 {
 		return
 	}
@@ -321,10 +321,10 @@ func (l *Ledger) Fold() {
 }
 
 // Failures returns the record of consecutive failures.
-func (l *Ledger) Failures() backoff.Record { return l.record }
+func (l *PodTracker) Failures() backoff.Record { return l.record }
 
 // list reads e anew and adds it to every sum and list it belongs to.
-func (l *Ledger) list(e *entry) {
+func (l *PodTracker) list(e *entry) {
 	l.read(e)
 	uid := e.pod.UID
 	switch e.claim {
@@ -373,14 +373,14 @@ func (e *entry) going() bool { return e.deleting || e.pod.DeletionTimestamp != n
 
 // foldable reports whether e's end says something about the Job's own luck: a pod that was taken out of the count before it
 // was deleted says nothing.
-func (l *Ledger) foldable(e *entry) bool {
+func (l *PodTracker) foldable(e *entry) bool {
 	if l.shape.indexed && e.index == noIndex {
 		return false
 	}
 	return e.tracked || (e.state == stateFinished && !e.going() && !e.untracked)
 }
 
-func (l *Ledger) listActiveIndex(index int) {
+func (l *PodTracker) listActiveIndex(index int) {
 	if index == noIndex {
 		l.unnumbered++
 		return
@@ -393,7 +393,7 @@ func (l *Ledger) listActiveIndex(index int) {
 }
 
 // unlist takes e out of every sum and list that list has put it into.
-func (l *Ledger) unlist(e *entry) {
+func (l *PodTracker) unlist(e *entry) {
 	uid := e.pod.UID
 	if e.claim != claimed {
 		delete(l.claims, uid)
@@ -429,7 +429,7 @@ func (l *Ledger) unlist(e *entry) {
 	delete(l.failJob, uid)
 }
 
-func (l *Ledger) unlistActiveIndex(index int) {
+func (l *PodTracker) unlistActiveIndex(index int) {
 	if index == noIndex {
 		l.unnumbered--
 		return
@@ -442,8 +442,8 @@ func (l *Ledger) unlistActiveIndex(index int) {
 	}
 }
 
-// read derives what the ledger needs to know of e from its pod and from what we did to it.
-func (l *Ledger) read(e *entry) {
+// read derives what the tracker needs to know of e from its pod and from what we did to it.
+func (l *PodTracker) read(e *entry) {
 	p := e.pod
 	going := e.going()
 	switch {
@@ -474,7 +474,7 @@ func (l *Ledger) read(e *entry) {
 }
 
 // passKnownNames moves the sequence number of an index past the names that are known.
-func (l *Ledger) passKnownNames(index int) {
+func (l *PodTracker) passKnownNames(index int) {
 	prefix := generateName(l.shape.name, index)
 	n := l.next[index]
 	for l.knows(podName(prefix, l.shape.uid, index, n)) {
@@ -483,14 +483,14 @@ func (l *Ledger) passKnownNames(index int) {
 	l.next[index] = n
 }
 
-func (l *Ledger) knows(name string) bool {
+func (l *PodTracker) knows(name string) bool {
 	_, ok := l.names[name]
 	return ok || l.taken[name]
 }
 
 // freshNames returns n names for new pods of an index: the first of the sequence that nothing is known of. So a creation whose
 // answer was lost is asked for again under its old name.
-func (l *Ledger) freshNames(index, n int) []string {
+func (l *PodTracker) freshNames(index, n int) []string {
 	prefix := generateName(l.shape.name, index)
 	names := make([]string, 0, n)
 	for sequence := l.next[index]; len(names) < n; sequence++ {
@@ -518,3 +518,6 @@ func compareByIndex(a, b *entry) int {
 		cmp.Compare(a.pod.Name, b.pod.Name),
 	)
 }
+
+// NewLedger is the former name of NewPodTracker.
+func NewLedger(j *batchv1.Job) (*PodTracker, error) { return NewPodTracker(j) }

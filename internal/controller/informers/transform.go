@@ -33,7 +33,10 @@ func (s *CacheTransformer) Pod(obj any) (any, error) {
 	p.TypeMeta = metav1.TypeMeta{}
 	spec := s.place(p)
 	if owner := metav1.GetControllerOfNoCopy(p); owner != nil && owner.Kind != "Job" {
-		p.Labels, p.Finalizers = nil, nil // somebody else's: only whose it is matters, and where it is
+		p.Finalizers = nil
+		if p.Annotations[batch.GroupNameKey] == "" { // subgroups select pods by label
+			p.Labels = nil
+		}
 		p.Annotations = s.groupAnnotation(p.Annotations)
 		p.Spec, p.Status = spec, corev1.PodStatus{Phase: p.Status.Phase, Conditions: s.unplaced(p.Status.Conditions)}
 		return p, nil
@@ -89,7 +92,8 @@ func (s *CacheTransformer) meta(m *metav1.ObjectMeta) {
 func (s *CacheTransformer) jobAnnotations(m map[string]string) map[string]string {
 	var kept map[string]string
 	for _, key := range [...]string{
-		batchv1.JobCompletionIndexAnnotation, batchv1.JobIndexFailureCountAnnotation, batchv1.JobIndexIgnoredFailureCountAnnotation, batch.GroupNameKey,
+		batchv1.JobCompletionIndexAnnotation, batchv1.JobIndexFailureCountAnnotation, batchv1.JobIndexIgnoredFailureCountAnnotation,
+		batch.GroupNameKey, batch.TaskKey,
 	} {
 		if v, ok := m[key]; ok {
 			if kept == nil {
@@ -120,10 +124,14 @@ func (s *CacheTransformer) conditions(conditions []corev1.PodCondition, onlyRead
 		if onlyReady && c.Type != corev1.PodReady {
 			continue
 		}
-		kept = append(kept, corev1.PodCondition{
+		slim := corev1.PodCondition{
 			Type: corev1.PodConditionType(s.texts.one(string(c.Type))), Status: corev1.ConditionStatus(s.texts.one(string(c.Status))),
 			LastTransitionTime: c.LastTransitionTime,
-		})
+		}
+		if c.Type == corev1.PodScheduled && c.Status == corev1.ConditionFalse {
+			slim.Reason, slim.Message = s.texts.one(c.Reason), s.texts.one(c.Message)
+		}
+		kept = append(kept, slim)
 	}
 	clear(conditions[len(kept):])
 	return kept

@@ -176,3 +176,15 @@ func TestSlowStartStopsAfterTheFailedBatch(t *testing.T) {
 		}
 	}
 }
+
+func TestLongestRunningSync(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		startLoop(t, 1, func(context.Context, string) error { time.Sleep(90 * time.Second); return nil }).Add("a/1")
+		for _, want := range []time.Duration{time.Minute, 0} {
+			time.Sleep(time.Minute)
+			if got := LongestRunningSync(); got != want {
+				t.Errorf("got %v, want %v", got, want)
+			}
+		}
+	})
+}

@@ -111,6 +111,7 @@ func (r *Runner) process(ctx context.Context, l Loop, key string) {
 	if ctx.Err() != nil {
 		return // leadership may have been lost
 	}
+	defer trackSync()()
 	err := Safely(ctx, key, l.Sync)
 	if err == nil || ctx.Err() != nil {
 		l.Queue.Forget(key)

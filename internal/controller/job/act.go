@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -23,7 +24,7 @@ func (s *jobSync) delete(ctx context.Context, deletions []job.Deletion) {
 		return
 	}
 	s.action = "pods_deleted"
-	s.c.gate.Each(len(deletions), func(i int) {
+	s.c.slots.Each(s.job.Namespace, len(deletions), func(i int) {
 		d := deletions[i]
 		if d.Untrack {
 			unchanged, err := s.dropFromCount(ctx, d)
@@ -73,7 +74,7 @@ func (s *jobSync) whyNotStarted(ctx context.Context, pod job.PodKey) string {
 // Differs: upstream takes the finalizer off whatever has happened, and a success of that moment is lost.
 func (s *jobSync) dropFromCount(ctx context.Context, d job.Deletion) (unchanged bool, err error) {
 	err = s.c.api.Untrack(ctx, s.job.Namespace, d.Pod, d.ResourceVersion)
-	if apierrors.IsConflict(err) {
+	if reconcile.IsGone(err) {
 		var live *corev1.Pod
 		if live, err = s.c.api.Pod(ctx, s.job.Namespace, d.Pod.Name); err == nil {
 			s.mu.Lock()
@@ -90,7 +91,7 @@ func (s *jobSync) dropFromCount(ctx context.Context, d job.Deletion) (unchanged 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
-	case apierrors.IsNotFound(err):
+	case reconcile.IsGone(err):
 		s.state.tracker.Gone(d.Pod.UID)
 		return false, nil
 	case err != nil:
@@ -110,7 +111,7 @@ func (s *jobSync) create(ctx context.Context, creations []job.Creation) {
 	}
 	s.action = "pods_created"
 	var rejection error
-	s.c.gate.SlowStartBatch(len(creations), func(i int) bool {
+	s.c.slots.SlowStartBatch(s.job.Namespace, len(creations), func(i int) bool {
 		err := s.createOne(ctx, creations[i])
 		if err == nil {
 			jobPodsCreation.WithLabelValues(string(creations[i].Cause), "succeeded").Inc()
@@ -158,6 +159,9 @@ func (s *jobSync) createOne(ctx context.Context, c job.Creation) error {
 		return err
 	}
 	s.state.expect(created.UID)
+	if !job.IsTracked(created) {
+		s.warnOnce(job.ReasonMissingFinalizer, job.MessageMissingFinalizer)
+	}
 	s.mu.Lock()
 	s.state.tracker.Created(created)
 	s.mu.Unlock()
@@ -216,4 +220,14 @@ func (s *jobSync) updateCreateBackoff(rejection error) {
 
 func (s *jobSync) event(eventType, reason, format string, args ...any) {
 	s.c.events.Event(s.job, eventType, reason, fmt.Sprintf(format, args...))
+}
+
+// warnOnce emits a warning unless the Job already had one with this reason.
+func (s *jobSync) warnOnce(reason, message string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !slices.Contains(s.state.warned, reason) {
+		s.state.warned = append(s.state.warned, reason)
+		s.c.events.Event(s.job, corev1.EventTypeWarning, reason, message)
+	}
 }

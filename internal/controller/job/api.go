@@ -13,8 +13,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
-	"k8s.io/utils/ptr"
 
+	"github.com/drover-dev/drover/internal/controller/reconcile"
 	"github.com/drover-dev/drover/internal/core/job"
 	"github.com/drover-dev/drover/internal/kubeclient/partialmeta"
 )
@@ -24,7 +24,7 @@ type jobAPI interface {
 	// Job reads a Job from the API server itself.
 	Job(ctx context.Context, namespace, name string) (*batchv1.Job, error)
 	// StoreStatus writes j.Status, provided that the stored Job has j's resource version, and returns the new version.
-	StoreStatus(ctx context.Context, j *batchv1.Job) (resourceVersion string, err error)
+	StoreStatus(ctx context.Context, j *batchv1.Job, before *batchv1.JobStatus) (resourceVersion string, err error)
 	// DeleteJob deletes a finished Job and waits for nothing; its pods go first.
 	DeleteJob(ctx context.Context, j *batchv1.Job) error
 
@@ -41,27 +41,22 @@ type jobAPI interface {
 }
 
 // jobClient is the jobAPI of a real API server.
-type jobClient struct{ client kubernetes.Interface }
+type jobClient struct {
+	*statusWriter
+
+	client kubernetes.Interface
+}
+
+func newJobClient(client kubernetes.Interface) jobClient {
+	return jobClient{statusWriter: &statusWriter{client: client.BatchV1().RESTClient()}, client: client}
+}
 
 func (c jobClient) Job(ctx context.Context, namespace, name string) (*batchv1.Job, error) {
 	return c.client.BatchV1().Jobs(namespace).Get(ctx, name, metav1.GetOptions{})
 }
 
-// StoreStatus sends no spec: the API server takes the stored one.
-func (c jobClient) StoreStatus(ctx context.Context, j *batchv1.Job) (string, error) {
-	stored, err := partialmeta.Metadata(ctx, c.client.BatchV1().RESTClient().Put().Namespace(j.Namespace).Resource("jobs").Name(j.Name).SubResource("status").
-		Body(&batchv1.Job{ObjectMeta: j.ObjectMeta, Status: j.Status}))
-	if err != nil {
-		return "", err
-	}
-	return stored.ResourceVersion, nil
-}
-
 func (c jobClient) DeleteJob(ctx context.Context, j *batchv1.Job) error {
-	return c.client.BatchV1().Jobs(j.Namespace).Delete(ctx, j.Name, metav1.DeleteOptions{
-		PropagationPolicy: ptr.To(metav1.DeletePropagationForeground),
-		Preconditions:     &metav1.Preconditions{UID: &j.UID},
-	})
+	return c.client.BatchV1().Jobs(j.Namespace).Delete(ctx, j.Name, reconcile.DeleteIfUnchanged(j))
 }
 
 func (c jobClient) Pod(ctx context.Context, namespace, name string) (*corev1.Pod, error) {
@@ -102,7 +97,7 @@ func (p podPatch) of(pod job.PodKey) ([]byte, error) {
 	p.Metadata.UID = pod.UID
 	body, err := json.Marshal(p)
 	if err != nil {
-		return nil, fmt.Errorf("writing the patch of pod %q: %w", pod.Name, err)
+		return nil, fmt.Errorf("encoding the patch for pod %q: %w", pod.Name, err)
 	}
 	return body, nil
 }

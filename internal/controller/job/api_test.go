@@ -33,7 +33,7 @@ func refusing(t *testing.T, status metav1.Status) jobAPI {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return jobClient{client}
+	return newJobClient(client)
 }
 
 // The event once said "Error creating: unknown (post pods)".

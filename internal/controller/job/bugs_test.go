@@ -71,8 +71,8 @@ type lastAnswerLost struct {
 	lost  int
 }
 
-func (a *lastAnswerLost) StoreStatus(ctx context.Context, j *batchv1.Job) (string, error) {
-	version, err := a.jobAPI.StoreStatus(ctx, j)
+func (a *lastAnswerLost) StoreStatus(ctx context.Context, j *batchv1.Job, before *batchv1.JobStatus) (string, error) {
+	version, err := a.jobAPI.StoreStatus(ctx, j, before)
 	if err != nil || job.Finished(j) == nil {
 		return version, err
 	}
@@ -407,61 +407,10 @@ func TestAPodOfAnEndedJobIsLetGoTwiceBecauseTheWatchOfPodsIsBehind(t *testing.T)
 		s.t.Errorf("two pods have lost their finalizers in %d requests: %v", n, s.cluster.Requests())
 	}
 	s.pass(time.Minute)
-	if n := len(s.c.freed.uids); n != 0 {
+	if n := len(s.c.freed.Keys()); n != 0 {
 		s.t.Errorf("%d pods are remembered for ever", n)
 	}
 	s.checkInvariants()
-}
-
-// newStoryInARush begins a story whose controller is busy with other Jobs.
-func newStoryInARush(t *testing.T) *story {
-	t.Helper()
-	s := newStory(t, Config{})
-	for range reconcile.CalmSyncs {
-		s.c.rush.Enter()
-	}
-	return s
-}
-
-func TestInARushAQuickJobIsToldOfInOneWrite(t *testing.T) {
-	s := newStoryInARush(t)
-	s.turn("a user creates a Job", func() { s.submit(func(*batchv1.Job) {}) })
-	s.after(5 * time.Second)
-	s.turn("its pod ends well", func() { s.cluster.Finish(s.firstPod(), 0) })
-	s.after(time.Second)
-	s.want("active=0 succeeded=1 failed=0 SuccessCriteriaMet=True/CompletionsReached Complete=True/CompletionsReached")
-	if n := s.cluster.Requests()["PUT status"]; n != 1 {
-		s.t.Errorf("its status is written %d times", n)
-	}
-	s.checkInvariants()
-}
-
-func TestInARushTheStartOfAJobWithADeadlineIsToldOfAtOnce(t *testing.T) {
-	s := newStoryInARush(t)
-	s.turn("a user creates a Job that may take a minute", func() { s.submit(func(j *batchv1.Job) { j.Spec.ActiveDeadlineSeconds = ptr.To[int64](60) }) })
-	s.after(time.Second)
-	s.want("active=1 succeeded=0 failed=0")
-	s.checkInvariants()
-}
-
-func TestInARushAJobThatGoesOnIsToldOfInTime(t *testing.T) {
-	for name, tc := range map[string]struct {
-		end  func(s *story)
-		wait time.Duration
-	}{
-		"at the end of the rush":    {func(s *story) { s.c.rush.Leave(); s.c.rush.Leave(); s.c.queue.Add("default/j") }, time.Second},
-		"before the rush has ended": {func(*story) {}, reconcile.LongestRush},
-	} {
-		t.Run(name, func(t *testing.T) {
-			s := newStoryInARush(t)
-			s.turn("a user creates a Job", func() { s.submit(func(*batchv1.Job) {}) })
-			s.after(time.Second)
-			s.want("active=0 succeeded=0 failed=0")
-			tc.end(s)
-			s.after(tc.wait)
-			s.want("active=1 succeeded=0 failed=0")
-		})
-	}
 }
 
 // TestAJobIsTriedAgainSoonAfterAQuotaHasRoomAlthoughItsPodsHaveEndedMeanwhile once waited for half a minute: each end had made the wait longer.
@@ -496,7 +445,7 @@ func (replaced) Pod(context.Context, string, string) (*corev1.Pod, error) { retu
 func TestAJobIsLookedAtAgainWhereManyPodsHaveChangedAtOnce(t *testing.T) {
 	tracker, err := job.NewPodTracker(&batchv1.Job{})
 	reconciletest.Must(t, err)
-	s := &jobSync{c: &Controller{api: replaced{}, gate: reconcile.NewSemaphore(8)}, job: &batchv1.Job{}, state: &jobState{tracker: tracker}}
+	s := &jobSync{c: &Controller{api: replaced{}, slots: reconcile.NewSlots(8)}, job: &batchv1.Job{}, state: &jobState{tracker: tracker}}
 	deletions := make([]job.Deletion, 100)
 	for i := range deletions {
 		deletions[i] = job.Deletion{Pod: job.PodKey{Name: fmt.Sprint(i), UID: types.UID(fmt.Sprint(i))}, Untrack: true}
@@ -581,10 +530,9 @@ func TestAJobThatMustFailGoesOnBecauseAPodCouldNotBeDeletedAtOnce(t *testing.T) 
 	s.wantPodsEver(2)
 }
 
-func TestAPodWhoseSuspensionWasCutOffWorksForNothing(t *testing.T) {
+func TestPodCountsAfterAnInterruptedSuspension(t *testing.T) {
 	s := newStory(t, Config{})
 	s.turn("a pod runs", func() { s.submit(func(*batchv1.Job) {}) })
-	first := s.firstPod()
 	s.cluster.Fault = func(request string) simulate.Fault {
 		if request != "DELETE pod" {
 			return simulate.None
@@ -595,9 +543,10 @@ func TestAPodWhoseSuspensionWasCutOffWorksForNothing(t *testing.T) {
 	}
 	s.turn("the Job is suspended, the controller killed, and the Job resumed", func() { s.edit(func(j *batchv1.Job) { j.Spec.Suspend = ptr.To(true) }) })
 	s.after(time.Minute)
-	if p := s.firstPod(); p.UID == first.UID || !job.IsTracked(p) {
-		t.Errorf("pod %s works, tracked %t, want a new one that is; told so far:\n%s", p.Name, job.IsTracked(p), s.told.String())
-	}
+	s.turn("the pod succeeds", func() { s.finishAll(0) })
+	s.want(completeOnce)
+	s.wantPodsEver(1)
+	s.checkInvariants()
 }
 
 func TestAFailedPodCountsTwiceBecauseTheWatchOfPodsWasBehindWhenTheControllerTookOver(t *testing.T) {
@@ -645,7 +594,7 @@ func TestNothingIsRememberedOfAJobThatIsLookedAtAfterItsEnd(t *testing.T) {
 	s.pass(time.Minute)
 	s.c.queue.Add("default/j") // a timer of before
 	s.settle()
-	if n := s.c.states.len(); n != 0 {
+	if n := len(s.c.states.Keys()); n != 0 {
 		t.Errorf("%d Jobs are remembered, want 0", n)
 	}
 }

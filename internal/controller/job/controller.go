@@ -7,11 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"sync"
 	"time"
 
+	batchv1 "k8s.io/api/batch/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes"
-	batchlisters "k8s.io/client-go/listers/batch/v1"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/utils/clock"
 
@@ -20,24 +20,21 @@ import (
 	"github.com/drover-dev/drover/internal/core/job"
 )
 
-// Config says how a Controller works. The zero value of each field means its default.
+// Config configures a Controller. A zero field selects its default.
 type Config struct {
-	// Workers is how many Jobs are looked at at once; default 48.
+	// Workers is the number of Jobs to sync concurrently; default 48. See reconcile.NewFairQueue.
 	Workers int
-	// BatchPeriod is the shortest time between two status writes of one Job that tell of ended pods; default 1 s. What ends
-	// the Job, or changes a condition, is written at once.
+	// BatchPeriod is the longest time that changes to a Job's pod counters are coalesced; default 1 s. The first
+	// status, condition changes and "all pods ready" are written immediately.
 	BatchPeriod time.Duration
-	// PodCountUpdateDelay is how long the numbers of active, ready and terminating pods may be behind; default 250 ms. It lets a Job
-	// that is done quickly be told in one write. While there are many Jobs at work it is four times as long, and in a rush
-	// up to ten seconds.
+	// PodCountUpdateDelay is how long a change to only the active, ready or terminating count waits for further
+	// changes; default a quarter of BatchPeriod, at most 250 ms.
 	PodCountUpdateDelay time.Duration
-	// OnlyMarked leaves all Jobs to the controller of the cluster whose spec.managedBy is not job.MarkedManager.
+	// OnlyMarked restricts the controller to Jobs whose spec.managedBy is job.MarkedManager.
 	OnlyMarked bool
-	// Precedence lets starts of CronJobs go first; nil: there are none in this process.
-	Precedence *reconcile.Precedence
-	// Groups makes a Workload and a PodGroup for each new Job, as Kubernetes does whose gate WorkloadWithJob is on.
+	// Groups creates a Workload and a PodGroup for each new Job, like the WorkloadWithJob feature gate.
 	Groups bool
-	// Options are the bounds of single decisions; default job.DefaultOptions.
+	// Options are the limits of each decision; default job.DefaultOptions.
 	Options job.Options
 }
 
@@ -49,7 +46,7 @@ func (c Config) withDefaults() Config {
 		c.BatchPeriod = time.Second
 	}
 	if c.PodCountUpdateDelay == 0 {
-		c.PodCountUpdateDelay = 250 * time.Millisecond
+		c.PodCountUpdateDelay = min(c.BatchPeriod/4, 250*time.Millisecond)
 	}
 	if c.Options == (job.Options{}) {
 		c.Options = job.DefaultOptions()
@@ -67,34 +64,33 @@ func (c Config) Validate() error {
 		errs = append(errs, fmt.Errorf("batch period: %v is negative", c.BatchPeriod))
 	}
 	if c.PodCountUpdateDelay < 0 {
-		errs = append(errs, fmt.Errorf("gauge delay: %v is negative", c.PodCountUpdateDelay))
+		errs = append(errs, fmt.Errorf("pod count update delay: %v is negative", c.PodCountUpdateDelay))
 	}
 	return errors.Join(errs...)
 }
 
-// Controller runs batch/v1 Jobs.
+// Controller reconciles batch/v1 Jobs.
 type Controller struct {
 	cfg    Config
 	api    jobAPI
 	events reconcile.EventSink
 	clock  clock.WithTicker
 	log    *slog.Logger
-	gate   reconcile.Semaphore
+	runner *reconcile.Runner
+	slots  *reconcile.Slots
 
-	jobs     batchlisters.JobLister
-	jobIndex cache.Indexer
-	pods     cache.Indexer
-	synced   []cache.InformerSynced
+	jobs       cache.Indexer
+	pods       cache.Indexer
+	synced     []cache.InformerSynced
+	background func(context.Context)
 
-	groups *jobGroups // nil: Jobs get none
+	groups *jobGroups // nil unless Config.Groups is set
 
-	queue   reconcile.KeyQueue
-	orphans reconcile.KeyQueue
-	expired reconcile.KeyQueue
+	queue   reconcile.Queue
+	orphans reconcile.Queue
+	ttl     *reconcile.TTL[*batchv1.Job]
 	states  *jobStates
-	freed   freedPods
-	rush    reconcile.Rush
-	ready   chan struct{}
+	freed   reconcile.States[types.UID, struct{}] // pods whose finalizer removal the cache does not show yet
 }
 
 // New returns a controller that follows Jobs and pods through caches and writes through client. It starts nothing; caches
@@ -104,7 +100,11 @@ func New(cfg Config, client kubernetes.Interface, caches *informers.KubeCaches, 
 		return nil, fmt.Errorf("configuring the Job controller: %w", err)
 	}
 	registerMetrics()
-	jc := newController(cfg, jobClient{client}, events, c, log)
+	api := newJobClient(client)
+	jc := newController(cfg, api, events, c, log, func(name string, workers int) reconcile.Queue {
+		return reconcile.NewFairQueue(name, workers, c)
+	})
+	jc.background = api.watchServerVersion
 	jobs, pods := caches.Jobs(), caches.Pods()
 	if err := pods.AddIndexers(informers.PodIndexers); err != nil {
 		return nil, fmt.Errorf("indexing pods: %w", err)
@@ -112,10 +112,10 @@ func New(cfg Config, client kubernetes.Interface, caches *informers.KubeCaches, 
 	if err := jobs.AddIndexers(jobIndexers); err != nil {
 		return nil, fmt.Errorf("indexing Jobs: %w", err)
 	}
-	jc.jobs, jc.jobIndex, jc.pods = batchlisters.NewJobLister(jobs.GetIndexer()), jobs.GetIndexer(), pods.GetIndexer()
+	jc.jobs, jc.pods = jobs.GetIndexer(), pods.GetIndexer()
 	var slim informers.CacheTransformer
 	if err := errors.Join(jobs.SetTransform(slim.Job), pods.SetTransform(slim.Pod)); err != nil {
-		return nil, fmt.Errorf("keeping the caches small: %w", err)
+		return nil, fmt.Errorf("setting cache transforms: %w", err)
 	}
 	jobsSynced, err := jobs.AddEventHandler(reconcile.HandlerOf(jc.jobAdded, jc.jobUpdated, jc.jobDeleted))
 	if err != nil {
@@ -136,51 +136,28 @@ func New(cfg Config, client kubernetes.Interface, caches *informers.KubeCaches, 
 	return jc, nil
 }
 
-func newController(cfg Config, api jobAPI, events reconcile.EventSink, c clock.WithTicker, log *slog.Logger) *Controller {
-	return &Controller{
-		cfg: cfg.withDefaults(), api: api, events: events, clock: c, log: log, gate: reconcile.NewSemaphore(reconcile.MaxRequests),
-		queue:   reconcile.NewLazyQueue("job", reconcile.RetryDelays(), c),
-		orphans: reconcile.NewLazyQueue("job_orphan_pod", reconcile.RetryDelays(), c),
-		expired: reconcile.NewLazyQueue("ttl_jobs_to_delete", reconcile.RetryDelays(), c),
+func newController(cfg Config, api jobAPI, events reconcile.EventSink, c clock.WithTicker, log *slog.Logger, newQueue func(name string, workers int) reconcile.Queue) *Controller {
+	cfg = cfg.withDefaults()
+	jc := &Controller{
+		cfg: cfg, api: api, events: events, clock: c, log: log,
+		runner:  reconcile.NewRunner(log),
+		slots:   reconcile.NewSlots(reconcile.MaxRequests),
+		queue:   newQueue("job", cfg.Workers),
+		orphans: newQueue("job_orphan_pod", cfg.Workers/2),
 		states:  newJobStates(),
-		ready:   make(chan struct{}),
 	}
+	jc.ttl = jc.newTTL(newQueue("ttl_jobs_to_delete", cfg.Workers/4))
+	return jc
 }
 
-// Run works until ctx ends, and returns when everything it started has ended.
+// Run reconciles Jobs until ctx is canceled, and waits for its workers.
 func (c *Controller) Run(ctx context.Context) error {
-	defer c.log.Info("Job controller stopped")
-	if !cache.WaitForCacheSync(ctx.Done(), c.synced...) {
-		return ctx.Err()
-	}
-	close(c.ready)
-	c.log.Info("Job controller started", "workers", c.cfg.Workers)
-	var workers sync.WaitGroup
-	for _, q := range []struct {
-		queue reconcile.KeyQueue
-		n     int
-		sync  func(ctx context.Context, key string) error
-	}{
-		{c.queue, c.cfg.Workers, c.syncJob},
-		{c.orphans, max(1, c.cfg.Workers/2), c.syncOrphans},
-		{c.expired, max(1, c.cfg.Workers/4), c.syncExpired},
-	} {
-		for range q.n {
-			workers.Go(func() {
-				reconcile.Work(ctx, q.queue, func(ctx context.Context, key string) error {
-					c.cfg.Precedence.GiveWay(ctx)
-					return q.sync(ctx, key)
-				}, c.log)
-			})
-		}
-	}
-	<-ctx.Done()
-	c.queue.ShutDown()
-	c.orphans.ShutDown()
-	c.expired.ShutDown()
-	workers.Wait()
-	return nil
+	return c.runner.Run(ctx, reconcile.Spec{
+		Synced:     c.synced,
+		Loops:      []reconcile.Loop{{Queue: c.queue, Sync: c.syncJob}, {Queue: c.orphans, Sync: c.syncOrphans}, c.ttl.Loop()},
+		Background: c.background,
+	})
 }
 
 // Ready is closed once the controller knows the cluster and works.
-func (c *Controller) Ready() <-chan struct{} { return c.ready }
+func (c *Controller) Ready() <-chan struct{} { return c.runner.Ready() }

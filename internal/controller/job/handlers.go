@@ -3,6 +3,8 @@
 package job
 
 import (
+	"maps"
+
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -22,18 +24,28 @@ func (c *Controller) jobAdded(j *batchv1.Job) {
 			jobsByExternalController.WithLabelValues(*j.Spec.ManagedBy).Inc()
 		}
 	} else if job.Finished(j) == nil {
-		c.queue.Add(reconcile.KeyOf(j))
+		c.queue.AddWithPriority(reconcile.KeyOf(j), initialPriority(j), 0)
 	} else {
 		c.freeFinished(j)
 	}
-	c.expire(j)
+	c.ttl.Enqueue(j)
+}
+
+// initialPriority puts a CronJob's scheduled start first, and after a restart also Jobs whose deadline is running.
+func initialPriority(j *batchv1.Job) reconcile.Priority {
+	_, scheduled := j.Annotations[batchv1.CronJobScheduledTimestampAnnotation]
+	started := j.Status.StartTime != nil
+	if !job.IsSuspended(j) && (scheduled && !started || started && j.Spec.ActiveDeadlineSeconds != nil) {
+		return reconcile.Urgent
+	}
+	return reconcile.Normal
 }
 
 func (c *Controller) jobUpdated(before, after *batchv1.Job) {
 	if reconcile.SameVersion(before, after) {
 		return
 	}
-	c.expire(after)
+	c.ttl.Enqueue(after)
 	if before.DeletionTimestamp == nil && after.DeletionTimestamp != nil && !c.managedElsewhere(after) {
 		c.freeOwnerless(after)
 	}
@@ -74,8 +86,8 @@ func (c *Controller) freeOwnerless(j *batchv1.Job) {
 
 // isOwnWrite reports whether this version of a Job is one that we have written.
 func (c *Controller) isOwnWrite(j *batchv1.Job) bool {
-	state := c.states.get(j.UID)
-	return state != nil && state.wrote(j.ResourceVersion)
+	state := c.states.Get(j.UID)
+	return state != nil && state.overlay.IsOwnWrite(j)
 }
 
 // freeFinished has what is left of a finished Job looked after: its memory goes, and pods that still carry the tracking
@@ -85,7 +97,7 @@ func (c *Controller) freeFinished(j *batchv1.Job) {
 	if c.isClosing(j) {
 		return // the worker that has written its end is at it
 	}
-	c.states.drop(j.UID)
+	c.states.Delete(j.UID)
 	tracked, err := c.pods.ByIndex(informers.PodsOfJob, string(j.UID))
 	if err != nil {
 		return
@@ -99,7 +111,7 @@ func (c *Controller) freeFinished(j *batchv1.Job) {
 }
 
 func (c *Controller) isClosing(j *batchv1.Job) bool {
-	state := c.states.get(j.UID)
+	state := c.states.Get(j.UID)
 	return state != nil && state.isClosing()
 }
 
@@ -120,7 +132,7 @@ func (c *Controller) podAdded(p *corev1.Pod) {
 	}
 	c.noteFor(ref, podChange{pod: p})
 	wake := lazily
-	switch state := c.states.get(ref.UID); {
+	switch state := c.states.Get(ref.UID); {
 	case p.DeletionTimestamp != nil || podstate.IsFinished(p):
 		wake = promptly
 	case state != nil && state.expected(p.UID):
@@ -135,7 +147,7 @@ func (c *Controller) podUpdated(before, after *corev1.Pod) {
 	}
 	countTracked(before, after)
 	if !job.IsTracked(after) {
-		c.freed.forget(after.UID)
+		c.freed.Delete(after.UID)
 	}
 	oldRef, ref := metav1.GetControllerOfNoCopy(before), metav1.GetControllerOfNoCopy(after)
 	if oldRef != nil && (ref == nil || oldRef.UID != ref.UID) {
@@ -164,7 +176,7 @@ func (c *Controller) podUpdated(before, after *corev1.Pod) {
 
 func (c *Controller) podDeleted(p *corev1.Pod) {
 	countTracked(p, nil)
-	c.freed.forget(p.UID)
+	c.freed.Delete(p.UID)
 	ref := metav1.GetControllerOfNoCopy(p)
 	if ref == nil {
 		for _, j := range c.claimants(p) {
@@ -193,13 +205,13 @@ func (c *Controller) ownerlessChanged(p *corev1.Pod) {
 }
 
 func (c *Controller) noteFor(ref *metav1.OwnerReference, change podChange) {
-	if state := c.states.get(ref.UID); state != nil {
+	if state := c.states.Get(ref.UID); state != nil {
 		state.note(change)
 	}
 }
 
 func (c *Controller) noteJob(j *batchv1.Job, change podChange) {
-	if state := c.states.get(j.UID); state != nil {
+	if state := c.states.Get(j.UID); state != nil {
 		state.note(change)
 	}
 	c.queue.Add(reconcile.KeyOf(j))
@@ -219,27 +231,17 @@ func relevance(before, after *corev1.Pod) wakeup {
 	switch {
 	case before.Status.Phase != after.Status.Phase && podstate.IsFinished(after),
 		(before.DeletionTimestamp == nil) != (after.DeletionTimestamp == nil),
-		!sameLabels(before, after),
+		!maps.Equal(before.Labels, after.Labels),
+		!podstate.IsReady(before) && podstate.IsReady(after), // it may be the last one
 		!job.IsTracked(before) && job.IsTracked(after),
 		podstate.Restarts(before) != podstate.Restarts(after):
 		return promptly
 	case podstate.IsReady(before) != podstate.IsReady(after),
+		before.Status.Phase != after.Status.Phase, // makes room under MaxPendingPods
 		job.IsTracked(before) && !job.IsTracked(after):
 		return lazily
 	}
 	return never
-}
-
-func sameLabels(a, b *corev1.Pod) bool {
-	if len(a.Labels) != len(b.Labels) {
-		return false
-	}
-	for k, v := range a.Labels {
-		if w, ok := b.Labels[k]; !ok || v != w {
-			return false
-		}
-	}
-	return true
 }
 
 // wake has the Job that controls p looked at. Where there is none that goes on, p itself may need to be let go.
@@ -259,7 +261,7 @@ func (c *Controller) wake(p *corev1.Pod, when wakeup) {
 	case promptly:
 		c.queue.Add(reconcile.KeyOf(j))
 	case lazily:
-		c.queue.AddLazily(reconcile.KeyOf(j), c.gaugeDelay())
+		c.queue.AddWithPriority(reconcile.KeyOf(j), reconcile.Low, c.cfg.PodCountUpdateDelay)
 	}
 }
 

@@ -30,9 +30,18 @@ var jobIndexers = cache.Indexers{
 	},
 }
 
+// cachedJob returns the Job with the given "namespace/name" key, or nil.
+func (c *Controller) cachedJob(key string) (*batchv1.Job, error) {
+	o, exists, err := c.jobs.GetByKey(key)
+	if err != nil || !exists {
+		return nil, err
+	}
+	return o.(*batchv1.Job), nil
+}
+
 // jobByUID returns the Job with that UID, or nil.
 func (c *Controller) jobByUID(uid types.UID) *batchv1.Job {
-	found, err := c.jobIndex.ByIndex(jobsByUID, string(uid))
+	found, err := c.jobs.ByIndex(jobsByUID, string(uid))
 	if err != nil || len(found) == 0 {
 		return nil
 	}
@@ -57,7 +66,7 @@ func (c *Controller) claimants(p *corev1.Pod) []*batchv1.Job {
 	if j := c.jobByUID(job.NamedJob(p)); j != nil && j.Namespace == p.Namespace {
 		jobs = append(jobs, j)
 	}
-	manualSelector, err := c.jobIndex.ByIndex(jobsWithManualSelector, p.Namespace)
+	manualSelector, err := c.jobs.ByIndex(jobsWithManualSelector, p.Namespace)
 	if err != nil {
 		return jobs
 	}

@@ -8,13 +8,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/drover-dev/drover/internal/controller/informers"
 	"github.com/drover-dev/drover/internal/controller/reconcile"
@@ -24,11 +22,11 @@ import (
 // Keys of the orphan queue name one pod, "pod/<namespace>/<name>", or all pods of a Job that has ended or is gone,
 // "job/<namespace>/<UID>".
 
-func podOrphanKey(p metav1.Object) string { return "pod/" + reconcile.KeyOf(p) }
-func jobOrphanKey(j *batchv1.Job) string  { return "job/" + j.Namespace + "/" + string(j.UID) }
+func podOrphanKey(p metav1.Object) string { return p.GetNamespace() + "/pod/" + p.GetName() }
+func jobOrphanKey(j *batchv1.Job) string  { return j.Namespace + "/job/" + string(j.UID) }
 func splitOrphanKey(key string) (kind, namespace, value string) {
-	kind, rest, _ := strings.Cut(key, "/")
-	namespace, value, _ = strings.Cut(rest, "/")
+	namespace, rest, _ := strings.Cut(key, "/")
+	kind, value, _ = strings.Cut(rest, "/")
 	return kind, namespace, value
 }
 
@@ -46,10 +44,9 @@ func (c *Controller) syncOrphans(ctx context.Context, key string) error {
 	if err != nil {
 		return fmt.Errorf("reading the pods of a former Job from the cache: %w", err)
 	}
-	errs := make([]error, len(pods))
-	c.gate.Each(len(pods), func(i int) {
+	c.slots.Each(namespace, len(pods), func(i int) {
 		p := pods[i].(*corev1.Pod)
-		if errs[i] = c.freeOrphan(ctx, p); errs[i] != nil {
+		if c.freeOrphan(ctx, p) != nil {
 			c.orphans.AddRateLimited(podOrphanKey(p))
 		}
 	})
@@ -58,7 +55,7 @@ func (c *Controller) syncOrphans(ctx context.Context, key string) error {
 
 // freeOrphan takes the tracking finalizer off p unless a Job will still count it.
 func (c *Controller) freeOrphan(ctx context.Context, p *corev1.Pod) error {
-	if !job.IsTracked(p) || c.freed.has(p.UID) {
+	if !job.IsTracked(p) || c.freed.Get(p.UID) != nil {
 		return nil
 	}
 	owner := c.controllingJob(p)
@@ -116,39 +113,11 @@ func (c *Controller) confirmOwnerDeleted(ctx context.Context, p *corev1.Pod) (bo
 	return false, fmt.Errorf("letting go of pod %s: %w", reconcile.KeyOf(p), errOwnerNotCached)
 }
 
-// freedPods are pods that have lost their tracking finalizer with the end of their Job, while the cache still shows it: the watch of
-// Jobs may be ahead of that of pods. The zero value holds none. It is safe for concurrent use.
-type freedPods struct {
-	mu   sync.Mutex
-	uids map[types.UID]bool
-}
-
-func (f *freedPods) note(id types.UID) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.uids == nil {
-		f.uids = map[types.UID]bool{}
-	}
-	f.uids[id] = true
-}
-
-func (f *freedPods) has(id types.UID) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.uids[id]
-}
-
-func (f *freedPods) forget(id types.UID) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	delete(f.uids, id)
-}
-
 // noteFreed has a pod that was let go not looked at again until the cache knows.
 func (c *Controller) noteFreed(namespace string, pod job.PodKey) {
-	c.freed.note(pod.UID)
+	c.freed.Ensure(pod.UID, nil)
 	o, exists, err := c.pods.GetByKey(namespace + "/" + pod.Name)
 	if err != nil || !exists || o.(*corev1.Pod).UID != pod.UID || !job.IsTracked(o.(*corev1.Pod)) {
-		c.freed.forget(pod.UID) // the watch was faster than the answer
+		c.freed.Delete(pod.UID) // the watch was faster than the answer
 	}
 }

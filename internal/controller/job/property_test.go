@@ -58,10 +58,14 @@ func newStorm(t *testing.T, seed uint64) *storm {
 	s.w.cfg.Options = job.DefaultOptions()
 	if rng.IntN(2) == 0 { // tight bounds, so that a few pods reach them
 		s.w.cfg.Options.MaxPerSync, s.w.cfg.Options.MaxUncounted = 3, 2
+		s.w.cfg.Options.MaxPendingPods = int(seed % 4)
 	}
 	s.w.start()
 	s.faults = []float64{0, 0.02, 0.2}[rng.IntN(3)]
 	s.w.cluster.Fault = s.fault
+	if seed%5 == 0 {
+		s.w.cluster.PodWebhook = stripFinalizers
+	}
 	s.w.cluster.Submit(s.randomJob("j"))
 	return s
 }

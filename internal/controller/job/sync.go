@@ -14,7 +14,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/client-go/tools/cache"
 
 	"github.com/drover-dev/drover/internal/controller/informers"
 	"github.com/drover-dev/drover/internal/controller/reconcile"
@@ -30,17 +29,9 @@ const unseenCheck = 5 * time.Second
 
 // syncJob looks at one Job and does what is to be done now.
 func (c *Controller) syncJob(ctx context.Context, key string) error {
-	namespace, name, err := cache.SplitMetaNamespaceKey(key)
-	if err != nil || namespace == "" || name == "" {
-		return fmt.Errorf("reading the key %q of a Job: want namespace/name", key)
-	}
-	defer c.rush.During(c.queue)()
-	cached, err := c.jobs.Jobs(namespace).Get(name)
-	if apierrors.IsNotFound(err) {
-		return nil
-	}
-	if err != nil {
-		return fmt.Errorf("reading Job %s from the cache: %w", key, err)
+	cached, err := c.cachedJob(key)
+	if err != nil || cached == nil {
+		return err
 	}
 	if c.managedElsewhere(cached) {
 		return nil
@@ -48,11 +39,11 @@ func (c *Controller) syncJob(ctx context.Context, key string) error {
 	if job.Finished(cached) != nil {
 		return nil // before anything is remembered of it: nobody would forget that
 	}
-	state, isNew := c.states.begin(cached.UID)
+	state := c.states.begin(cached.UID)
 	if state == nil {
 		return nil // deleted meanwhile
 	}
-	j := state.newest(cached)
+	j := state.overlay.Newest(cached)
 	if job.Finished(j) != nil {
 		return nil
 	}
@@ -60,7 +51,7 @@ func (c *Controller) syncJob(ctx context.Context, key string) error {
 		c.events.Event(j, corev1.EventTypeWarning, job.ReasonUnknownCompletionMode, job.MessageUnknownMode)
 		return nil
 	}
-	if isNew || state.tracker == nil {
+	if state.tracker == nil {
 		if err := c.initTracker(ctx, state, j); err != nil {
 			return err
 		}
@@ -84,7 +75,7 @@ func (c *Controller) initTracker(ctx context.Context, state *jobState, j *batchv
 		return fmt.Errorf("reading the pods of Job %s from the cache: %w", reconcile.KeyOf(j), err)
 	}
 	for _, p := range pods {
-		if behind && podstate.IsFinished(p) && job.IsTracked(p) {
+		if behind && podstate.IsFinished(p) == job.IsTracked(p) { // about to be counted, or to be tracked in memory
 			live, err := c.api.Pod(ctx, p.Namespace, p.Name)
 			if apierrors.IsNotFound(err) || err == nil && live.UID != p.UID {
 				continue
@@ -138,11 +129,22 @@ func (s *jobSync) run(ctx context.Context) error {
 		return err
 	}
 	tracker.Fold()
+	tracker.RecordLosses(s.c.clock.Now())
 	if err := s.group(ctx); err != nil {
 		return err
 	}
 
-	plan := job.Decide(s.observed())
+	o := s.observed()
+	plan := job.Decide(o)
+	if left, _ := job.DeadlineIn(o); left > 0 {
+		s.c.queue.AddWithPriority(s.key, reconcile.Urgent, left) // before the requests, which may be slow or fail
+	}
+	if plan.PendingLimited {
+		s.warnOnce(job.ReasonPendingPodLimit, fmt.Sprintf("Delaying new pods: "+job.MessagePendingPodLimit, o.Options.MaxPendingPods))
+	}
+	if plan.LossBackoff {
+		s.warnOnce(job.ReasonPodsLost, job.MessagePodsLost)
+	}
 	s.c.log.Debug("Decided", "job", s.key, "because", plan.Because)
 	if plan.AccountFirst {
 		if upToDate, err := s.account(ctx); err != nil || !upToDate {
@@ -194,7 +196,7 @@ func (s *jobSync) arm() {
 	switch {
 	case s.wakeIn == 0:
 	case s.lazy:
-		s.c.queue.AddLazily(s.key, s.wakeIn)
+		s.c.queue.AddWithPriority(s.key, reconcile.Low, s.wakeIn)
 	default:
 		s.c.queue.AddAfter(s.key, s.wakeIn)
 	}
@@ -253,7 +255,7 @@ func (s *jobSync) claim(ctx context.Context) error {
 	}
 	for _, a := range claims.Adopt {
 		p, err := s.c.api.Adopt(ctx, s.job, a)
-		if apierrors.IsConflict(err) { // it is not as it was: look again
+		if apierrors.IsConflict(err) && reconcile.IsGone(err) { // it is not as it was: look again
 			p, err = s.c.api.Pod(ctx, s.job.Namespace, a.Pod.Name)
 			s.wake(time.Millisecond, false)
 		}
@@ -276,7 +278,7 @@ func (s *jobSync) claimed(p *corev1.Pod, pod job.PodKey, err error) error {
 	switch {
 	case err == nil && p.UID == pod.UID:
 		s.state.tracker.Observe(p)
-	case err == nil, apierrors.IsNotFound(err), apierrors.IsConflict(err), apierrors.IsInvalid(err):
+	case err == nil, reconcile.IsGone(err), apierrors.HasStatusCause(err, metav1.CauseTypeFieldValueInvalid):
 		s.state.tracker.Gone(pod.UID)
 	default:
 		return err
@@ -287,18 +289,23 @@ func (s *jobSync) claimed(p *corev1.Pod, pod job.PodKey, err error) error {
 // account brings the stored status up to date, as soon as its cadence allows, and takes the finalizers off the pods that it
 // has named. It reports false where the status could not be stored because somebody else has changed the Job.
 func (s *jobSync) account(ctx context.Context) (upToDate bool, err error) {
-	for range maxRounds {
+	cadence := job.Cadence{Batch: s.c.cfg.BatchPeriod, Gauge: s.c.cfg.PodCountUpdateDelay}
+	for round := range maxRounds {
 		a := job.Account(s.observed())
 		if a.Status == nil {
 			s.state.dirtySince = time.Time{}
 			s.untrack(ctx, a.Untrack, false)
+			if len(a.Untrack) > 0 && len(s.errs) == 0 {
+				continue // count them now: a pod without the finalizer produces no watch event
+			}
 			return true, nil
 		}
 		now := s.c.clock.Now()
 		if s.state.dirtySince.IsZero() {
 			s.state.dirtySince = now
 		}
-		if wait := s.statusWait(a, now); wait > 0 {
+		// Only the first write waits. The next one moves the same pods from uncountedTerminatedPods to the counters.
+		if wait := cadence.Wait(a.Urgency, now, s.state.lastWrite, s.state.dirtySince); wait > 0 && round == 0 {
 			s.wake(wait, true)
 			return true, nil
 		}
@@ -323,8 +330,8 @@ func (s *jobSync) account(ctx context.Context) (upToDate bool, err error) {
 func (s *jobSync) close() {
 	s.state.tracker = nil
 	s.state.setClosing(false)
-	if cached, err := s.c.jobs.Jobs(s.job.Namespace).Get(s.job.Name); err != nil || cached.UID != s.job.UID || job.Finished(cached) != nil {
-		s.c.states.drop(s.job.UID)
+	if cached := s.c.jobByUID(s.job.UID); cached == nil || job.Finished(cached) != nil {
+		s.c.states.Delete(s.job.UID)
 	}
 }
 
@@ -335,16 +342,15 @@ func (s *jobSync) store(ctx context.Context, a job.Accounting) (stored bool, err
 	if a.Final != nil {
 		s.state.setClosing(true)
 	}
-	version, err := s.c.api.StoreStatus(ctx, next)
+	version, err := s.c.api.StoreStatus(ctx, next, &s.job.Status)
 	if err != nil {
 		s.reopen()
 		return false, s.handleStatusError(ctx, err)
 	}
-	s.c.rush.Forget(s.key)
 	before := &s.job.Status
 	next.ResourceVersion = version
-	s.job, s.state.stored = next, next
-	s.state.setWritten(version)
+	s.job = next
+	s.state.overlay.RecordWrite(next)
 	s.state.lastWrite, s.state.dirtySince = s.c.clock.Now(), time.Time{}
 	if err := s.state.tracker.Follow(next); err != nil {
 		return false, fmt.Errorf("following Job %s: %w", s.key, err)
@@ -361,7 +367,7 @@ func (s *jobSync) store(ctx context.Context, a job.Accounting) (stored bool, err
 // the end meanwhile, what is left of the Job was left to this worker.
 func (s *jobSync) reopen() {
 	s.state.setClosing(false)
-	if cached, err := s.c.jobs.Jobs(s.job.Namespace).Get(s.job.Name); err == nil && cached.UID == s.job.UID && job.Finished(cached) != nil {
+	if cached := s.c.jobByUID(s.job.UID); cached != nil && job.Finished(cached) != nil {
 		s.c.freeFinished(cached)
 	}
 }
@@ -369,39 +375,25 @@ func (s *jobSync) reopen() {
 // handleStatusError has the Job looked at as it really is, where a status was refused because somebody else has changed it.
 func (s *jobSync) handleStatusError(ctx context.Context, err error) error {
 	switch {
-	case apierrors.IsNotFound(err):
+	case apierrors.IsNotFound(err) && reconcile.IsGone(err):
 		return nil // deleted: the watch will tell
 	case !apierrors.IsConflict(err):
 		return fmt.Errorf("storing the status of Job %s: %w", s.key, err)
 	}
 	live, getErr := s.c.api.Job(ctx, s.job.Namespace, s.job.Name)
-	if getErr != nil || live.UID != s.job.UID {
+	// An unchanged version means that a webhook sent the 409, which must be retried with backoff.
+	if getErr != nil || live.UID != s.job.UID || live.ResourceVersion == s.job.ResourceVersion {
 		return fmt.Errorf("storing the status of Job %s: %w", s.key, err)
 	}
-	s.state.stored = live
+	s.state.overlay.RecordRead(live)
 	s.c.queue.Add(s.key)
 	return nil
-}
-
-// statusWait returns how long the status of a should wait for more to tell.
-func (s *jobSync) statusWait(a job.Accounting, now time.Time) time.Duration {
-	cadence := job.Cadence{Batch: s.c.cfg.BatchPeriod, Gauge: s.c.gaugeDelay()}
-	wait := cadence.Wait(a.Urgency, now, s.state.lastWrite, s.state.dirtySince)
-	if wait > 0 || a.Urgency != job.Gauges || s.startsClock() {
-		return wait
-	}
-	return s.c.rush.Wait(s.key, s.state.dirtySince, now)
-}
-
-// startsClock reports whether the next status tells of the start from which the Job's deadline counts: it must outlive the controller.
-func (s *jobSync) startsClock() bool {
-	return s.job.Spec.ActiveDeadlineSeconds != nil && s.job.Status.StartTime == nil
 }
 
 // untrack takes the tracking finalizer off pods. What does not work is tried again: by the next sync, or by the orphan queue
 // where the Job has ended.
 func (s *jobSync) untrack(ctx context.Context, pods []job.Untracking, final bool) {
-	s.c.gate.Each(len(pods), func(i int) {
+	s.c.slots.Each(s.job.Namespace, len(pods), func(i int) {
 		err := s.untrackOne(ctx, pods[i].Pod)
 		if err == nil {
 			if final {

@@ -16,7 +16,6 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/runtime"
-	batchlisters "k8s.io/client-go/listers/batch/v1"
 	"k8s.io/client-go/tools/cache"
 	clocktesting "k8s.io/utils/clock/testing"
 
@@ -56,17 +55,15 @@ func newWorld(t *testing.T, cfg Config) *world {
 
 // start begins a controller that knows nothing yet, as after a restart of its process, and lets it list the cluster.
 func (w *world) start() {
-	w.c = newController(w.cfg, simulatedAPI{w.cluster}, w, w.clock, slog.New(slog.DiscardHandler))
-	w.c.gate = reconcile.NewSemaphore(1) // one request after the other, so that runs can be repeated
 	w.queues = map[string]*reconciletest.ManualQueue{}
-	for name, q := range map[string]*reconcile.KeyQueue{"job": &w.c.queue, "orphans": &w.c.orphans, "expired": &w.c.expired} {
-		h := &reconciletest.ManualQueue{Clock: w.clock, Due: map[string]time.Time{}, Tries: map[string]int{}}
-		w.queues[name] = h
-		*q = h
-	}
+	w.c = newController(w.cfg, simulatedAPI{w.cluster}, w, w.clock, slog.New(slog.DiscardHandler), func(name string, _ int) reconcile.Queue {
+		w.queues[name] = reconciletest.NewManualQueue(w.clock)
+		return w.queues[name]
+	})
+	w.c.slots = reconcile.NewSlots(1) // sequential requests make runs repeatable
 	w.jobCache = cache.NewIndexer(cache.MetaNamespaceKeyFunc, jobIndexers)
 	w.podCache = cache.NewIndexer(cache.MetaNamespaceKeyFunc, informers.PodIndexers)
-	w.c.jobs, w.c.jobIndex, w.c.pods = batchlisters.NewJobLister(w.jobCache), w.jobCache, w.podCache
+	w.c.jobs, w.c.pods = w.jobCache, w.podCache
 	var slim informers.CacheTransformer
 	for _, j := range w.cluster.Jobs() {
 		o, _ := slim.Job(j)
@@ -170,7 +167,7 @@ func (w *world) work(n int) (worked bool) {
 }
 
 func (w *world) nextDue() (queue, key string, ok bool) {
-	for _, name := range []string{"job", "orphans", "expired"} {
+	for _, name := range []string{"job", "job_orphan_pod", "ttl_jobs_to_delete"} {
 		if key, ok := w.queues[name].Pop(); ok {
 			return name, key, true
 		}
@@ -179,7 +176,7 @@ func (w *world) nextDue() (queue, key string, ok bool) {
 }
 
 func (w *world) handle(name, key string) {
-	sync := map[string]func(context.Context, string) error{"job": w.c.syncJob, "orphans": w.c.syncOrphans, "expired": w.c.syncExpired}[name]
+	sync := map[string]func(context.Context, string) error{"job": w.c.syncJob, "job_orphan_pod": w.c.syncOrphans, "ttl_jobs_to_delete": w.c.ttl.Sync}[name]
 	defer func() {
 		if r := recover(); r != nil {
 			if _, ok := r.(simulate.Crash); !ok {
@@ -312,7 +309,7 @@ func (a simulatedAPI) Job(_ context.Context, namespace, name string) (*batchv1.J
 	return a.GetJob(namespace, name)
 }
 
-func (a simulatedAPI) StoreStatus(_ context.Context, j *batchv1.Job) (string, error) {
+func (a simulatedAPI) StoreStatus(_ context.Context, j *batchv1.Job, _ *batchv1.JobStatus) (string, error) {
 	return a.PutStatus(j)
 }
 

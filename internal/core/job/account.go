@@ -308,11 +308,11 @@ func (a *account) finishSuspended() {
 //
 // Differs: upstream says Suspended although the deletion of a pod has failed, and sends the event before the status is stored.
 func (a *account) suspension() {
-	if !a.o.Settled || a.o.Job.DeletionTimestamp != nil {
+	if a.o.Job.DeletionTimestamp != nil {
 		return
 	}
 	if IsSuspended(a.o.Job) {
-		if len(a.o.Pods.active) > 0 || !setCondition(&a.status.Conditions, a.condition(batchv1.JobSuspended, corev1.ConditionTrue, "JobSuspended", "Job suspended")) {
+		if !a.o.Settled || len(a.o.Pods.active) > 0 || !setCondition(&a.status.Conditions, a.condition(batchv1.JobSuspended, corev1.ConditionTrue, "JobSuspended", "Job suspended")) {
 			return
 		}
 		if !a.o.Options.KeepStartTimeOnSuspend {
@@ -349,16 +349,20 @@ func (a *account) urgency(before *batchv1.JobStatus) Urgency {
 	switch {
 	case !equality.Semantic.DeepEqual(before.Conditions, after.Conditions):
 		return AtOnce
+	case !before.StartTime.Equal(after.StartTime), allReady(after) && (!allReady(before) || after.Active > before.Active):
+		return AtOnce
 	case counted && (interim || a.full):
 		return AtOnce
 	case counted:
 		return Counts
 	case before.Active != after.Active || !equality.Semantic.DeepEqual(before.Ready, after.Ready) ||
-		!equality.Semantic.DeepEqual(before.Terminating, after.Terminating) || !before.StartTime.Equal(after.StartTime):
+		!equality.Semantic.DeepEqual(before.Terminating, after.Terminating):
 		return Gauges
 	}
 	return Nothing
 }
+
+func allReady(s *batchv1.JobStatus) bool { return s.Active > 0 && ptr.Deref(s.Ready, 0) == s.Active }
 
 func sameUncounted(a, b *batchv1.UncountedTerminatedPods) bool {
 	if a == nil {

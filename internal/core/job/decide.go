@@ -17,6 +17,10 @@ type Plan struct {
 	Create []Creation
 	After  time.Duration // look again after this long; 0: at the next event
 
+	// PendingLimited and LossBackoff report that pods are held back by Options.MaxPendingPods, or because earlier
+	// pods left the Job without being counted.
+	PendingLimited, LossBackoff bool
+
 	Because []string // one line a choice
 }
 
@@ -71,14 +75,14 @@ func Decide(o Observed) Plan {
 		p.because("the Job is suspended")
 		p.deleteAll(o.Pods.active, deleteUntracked)
 	default:
-		if p.deleteUncounted(o); len(p.Delete) == 0 {
+		if p.resumeDeletions(o); len(p.Delete) == 0 {
 			p.deleteLate(o)
 		}
 		if len(p.Delete) == 0 {
 			p.scale(o, &t)
 		}
 	}
-	if left, limited := deadlineIn(o); limited && v == nil {
+	if left, limited := DeadlineIn(o); limited && v == nil {
 		p.wakeIn(max(left, time.Millisecond))
 	}
 	return p

@@ -42,6 +42,18 @@ const (
 	MessageUnknownMode          = "Skipped Job sync because completion mode is unknown"
 )
 
+// Warnings that only Drover emits, once per Job and controller process.
+const (
+	ReasonPendingPodLimit   = "PendingPodLimit"
+	MessagePendingPodLimit  = "the standalone cluster allows %d Pending pods per Job; more are created as these start"
+	ReasonMissingFinalizer  = "MissingTrackingFinalizer"
+	MessageMissingFinalizer = "Admission removed the finalizer " + batchv1.JobTrackingFinalizer +
+		" from a new pod. Its work is repeated if it finishes while the controller is down; make mutating webhooks keep finalizers"
+	ReasonPodsLost  = "PodsLost"
+	MessagePodsLost = "Delaying new pods because earlier ones were deleted or changed before they could be counted; " +
+		"check for webhooks or controllers that overwrite pod labels, annotations, owners or finalizers"
+)
+
 // finalEvents are told when the Job has ended with verdict v and the given status.
 func finalEvents(j *batchv1.Job, s *batchv1.JobStatus, v *verdict) []Event {
 	if v.outcome == batchv1.JobFailed {

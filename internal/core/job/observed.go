@@ -27,6 +27,8 @@ type Options struct {
 
 	// MaxPerSync bounds the creations, and the deletions for scaling down, of one plan.
 	MaxPerSync int
+	// MaxPendingPods limits the pods of a Job in phase Pending; 0 means no limit.
+	MaxPendingPods int
 	// StartTimeout is how long a pod may take to start before it counts as failed; 0: for ever.
 	StartTimeout time.Duration
 	// MaxUncounted bounds the successes and failures that one status names at a time.
@@ -35,6 +37,9 @@ type Options struct {
 	// MutableSchedulingDirectivesForSuspendedJobs is off.
 	KeepStartTimeOnSuspend bool
 }
+
+// StandaloneMaxPendingPods is the MaxPendingPods of a standalone cluster, which keeps every pod in one process's memory.
+const StandaloneMaxPendingPods = 1000
 
 // DefaultOptions returns the bounds of Kubernetes v1.37.
 func DefaultOptions() Options {

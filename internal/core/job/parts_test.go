@@ -374,7 +374,7 @@ func TestCadence(t *testing.T) {
 		"a number may be a little behind":               {Gauges, ms(5000), ms(0), ms(4900), 150 * time.Millisecond},
 		"a number is written when it has waited enough": {Gauges, ms(5000), ms(0), ms(4750), 0},
 		"a number waits for the second too":             {Gauges, ms(500), ms(100), ms(100), 600 * time.Millisecond},
-		"the first status of a Job is a number":         {Gauges, ms(0), time.Time{}, ms(0), 250 * time.Millisecond},
+		"a count waits after a restart too":             {Gauges, ms(0), time.Time{}, ms(0), 250 * time.Millisecond},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -385,8 +385,8 @@ func TestCadence(t *testing.T) {
 	}
 }
 
-// TestALedgerFollowsAsIfItWereMadeAnew compares a tracker that has followed many changes with one made from what is left.
-func TestALedgerFollowsAsIfItWereMadeAnew(t *testing.T) {
+// TestIncrementalTrackerMatchesARebuiltOne compares a tracker that has followed many changes with one made from what is left.
+func TestIncrementalTrackerMatchesARebuiltOne(t *testing.T) {
 	phases := []corev1.PodPhase{corev1.PodPending, corev1.PodRunning, corev1.PodSucceeded, corev1.PodFailed}
 	for seed := range uint64(200) {
 		rng := rand.New(rand.NewPCG(seed, 7))
@@ -412,6 +412,9 @@ func TestALedgerFollowsAsIfItWereMadeAnew(t *testing.T) {
 				if rng.IntN(4) == 0 {
 					change(p)
 				}
+			}
+			if p.Status.Phase == corev1.PodPending || p.Status.Phase == corev1.PodRunning {
+				p.Finalizers = tracked(p.Finalizers) // tracking in memory depends on history by design
 			}
 			switch rng.IntN(6) {
 			case 0:

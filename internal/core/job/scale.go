@@ -33,6 +33,13 @@ func (p *Plan) scale(o Observed, t *tally) {
 		}
 		return
 	}
+	if limit := o.Options.MaxPendingPods; limit > 0 && l.pending+missing > limit {
+		missing, p.PendingLimited = limit-l.pending, true
+		p.because(MessagePendingPodLimit, limit)
+		if missing <= 0 {
+			return
+		}
+	}
 	p.create(o, t, min(missing, o.Options.MaxPerSync))
 	if len(p.Create) > 0 && missing > o.Options.MaxPerSync {
 		p.wakeIn(time.Millisecond) // for the rest
@@ -47,7 +54,7 @@ func wantedPods(j *batchv1.Job, succeeded, active int) int {
 	}
 	if j.Spec.Completions == nil {
 		if succeeded > 0 {
-			return min(active, max(active, 0)) // the first success ends the search for work: the others finish what they have
+			return active // the first success ends the search for work: the others finish what they have
 		}
 		return parallelism
 	}
@@ -89,23 +96,29 @@ func (p *Plan) deleteAll(pods []*entry, untrack bool) {
 	}
 }
 
-// deleteUncounted deletes the active pods without the tracking finalizer: they were to go, and what they do would not count.
-func (p *Plan) deleteUncounted(o Observed) {
-	var uncounted []*entry
+// resumeDeletions deletes the pods whose finalizer this controller removed before a delete request that failed.
+func (p *Plan) resumeDeletions(o Observed) {
+	var pods []*entry
 	for _, e := range o.Pods.active {
-		if !e.tracked {
-			uncounted = append(uncounted, e)
+		if e.untracked {
+			pods = append(pods, e)
 		}
 	}
-	if len(uncounted) > 0 {
-		p.because("pods whose work would not count, and that must go: %d", len(uncounted))
-		p.deleteAll(uncounted, deleteUntracked)
+	if len(pods) > 0 {
+		p.because("retrying the deletion of %s", english.Plural(len(pods), "pod", ""))
+		p.deleteAll(pods, deleteUntracked)
 	}
 }
 
 // create asks for up to n new pods, as far as back-off allows.
 func (p *Plan) create(o Observed, t *tally, n int) {
 	l := o.Pods
+	if wait := l.losses.remaining(o.Options.Backoff, o.Now); wait > 0 {
+		p.because("pods keep leaving the Job uncounted; the next pod starts in %v", wait.Round(time.Second))
+		p.LossBackoff = true
+		p.wakeIn(max(wait, shortestWait))
+		return
+	}
 	cause := creationCause(o, t)
 	if l.shape.perIndexLimit != nil {
 		p.createPerIndex(o, t, n, cause)

@@ -30,6 +30,7 @@ type PodTracker struct {
 
 	active      []*entry // in no order
 	ready       int
+	pending     int // active pods in phase Pending
 	terminating int
 	restarts    int // of containers in active and terminating pods
 
@@ -49,6 +50,7 @@ type PodTracker struct {
 	failedIndexes indexset.Set
 	failedText    string
 
+	losses  losses
 	record  backoff.Record
 	toFold  []*entry // over, and not yet in record
 	started time.Time
@@ -73,13 +75,15 @@ type shape struct {
 
 // entry is one pod in the tracker.
 type entry struct {
-	pod       *corev1.Pod // shared with the informer: read only
-	deleting  bool        // we have deleted it; the watch may not know yet
-	stopped   bool        // for what the Job has come to, not for what it did itself
-	untracked bool        // we have taken its finalizer off
-	unseen    bool
-	folded    bool
-	slot      int // position in PodTracker.active, or -1
+	pod         *corev1.Pod // shared with the informer: read only
+	deleting    bool        // we have deleted it; the watch may not know yet
+	stopped     bool        // for what the Job has come to, not for what it did itself
+	untracked   bool        // we have taken its finalizer off
+	created     bool        // created by this process and not lost yet
+	unprotected bool        // tracked in memory only; see updateTracking
+	unseen      bool
+	folded      bool
+	slot        int // position in PodTracker.active, or -1
 
 	state    state
 	ready    bool
@@ -208,13 +212,18 @@ func (l *PodTracker) Observe(p *corev1.Pod) bool {
 
 // Created is Observe for the answer to a create of our own: the pod counts from now on, although the watch has not told of it.
 func (l *PodTracker) Created(p *corev1.Pod) {
-	if l.entries[p.UID] != nil {
-		return // the watch was faster
-	}
-	l.Observe(p)
 	e := l.entries[p.UID]
-	e.unseen = true
-	l.unseen[p.UID] = e
+	if e == nil { // otherwise the watch was faster
+		l.Observe(p)
+		e = l.entries[p.UID]
+		e.unseen = true
+		l.unseen[p.UID] = e
+	}
+	e.created, l.losses.created = true, true
+	badIndex := l.shape.indexed && (e.index == noIndex || l.activeAt[e.index] > 1 || l.completed.Has(e.index))
+	if badIndex || e.claim != claimed || !e.tracked {
+		l.markLost(e)
+	}
 }
 
 // older reports whether a is certainly an earlier version than b.
@@ -229,6 +238,7 @@ func (l *PodTracker) Gone(uid types.UID) bool {
 	if e == nil {
 		return false
 	}
+	l.markLost(e)
 	l.unlist(e)
 	delete(l.entries, uid)
 	delete(l.unseen, uid)
@@ -305,6 +315,7 @@ func (l *PodTracker) Fold() {
 		return
 	}
 	var successes, failures []time.Time
+	counted := false
 	for _, e := range l.toFold {
 		if e.folded {
 			continue
@@ -313,10 +324,14 @@ func (l *PodTracker) Fold() {
 		if e.failed {
 			failures = append(failures, podstate.FinishTime(e.pod))
 		} else {
+			counted = counted || e.tracked && l.entries[e.pod.UID] == e
 			successes = append(successes, podstate.FinishTime(e.pod))
 		}
 	}
 	l.toFold = nil
+	if counted {
+		l.losses.rounds = backoff.Record{}
+	}
 	l.record = l.record.After(successes, failures)
 }
 
@@ -326,6 +341,9 @@ func (l *PodTracker) Failures() backoff.Record { return l.record }
 // list reads e anew and adds it to every sum and list it belongs to.
 func (l *PodTracker) list(e *entry) {
 	l.read(e)
+	if e.claim != claimed || !e.tracked {
+		l.markLost(e)
+	}
 	uid := e.pod.UID
 	switch e.claim {
 	case claimed:
@@ -342,6 +360,9 @@ func (l *PodTracker) list(e *entry) {
 		l.restarts += e.restarts
 		if e.ready {
 			l.ready++
+		}
+		if e.pod.Status.Phase == corev1.PodPending {
+			l.pending++
 		}
 		if l.shape.indexed {
 			l.listActiveIndex(e.index)
@@ -411,6 +432,9 @@ func (l *PodTracker) unlist(e *entry) {
 		if e.ready {
 			l.ready--
 		}
+		if e.pod.Status.Phase == corev1.PodPending {
+			l.pending--
+		}
 		if l.shape.indexed {
 			l.unlistActiveIndex(e.index)
 		}
@@ -455,7 +479,6 @@ func (l *PodTracker) read(e *entry) {
 		e.state = stateActive
 	}
 	e.ready = e.state == stateActive && podstate.IsReady(p)
-	e.tracked = !e.untracked && IsTracked(p)
 	e.failed = p.Status.Phase == corev1.PodFailed ||
 		!l.shape.waitForFailed && going && p.Status.Phase != corev1.PodSucceeded
 	e.index = noIndex
@@ -471,6 +494,24 @@ func (l *PodTracker) read(e *entry) {
 		e.ruling = judge(l.shape.failurePolicy, p)
 	}
 	e.claim = l.shape.claimOn(p)
+	e.updateTracking()
+}
+
+// updateTracking decides whether the pod is still to be counted. Normally the tracking finalizer says so, but a
+// webhook or user may have removed it. A pod that is still active cannot have been counted, so it is then tracked in
+// memory. That ends if another client deletes it while it runs: this is also what a suspension by an earlier leader
+// looks like, and it must not count as a failure.
+//
+// Differs: upstream never counts a pod without the finalizer, and runs its work again.
+func (e *entry) updateTracking() {
+	hasFinalizer := IsTracked(e.pod)
+	switch {
+	case hasFinalizer, e.claim != claimed, e.failed && e.going() && !e.deleting:
+		e.unprotected = false
+	case e.state == stateActive:
+		e.unprotected = true
+	}
+	e.tracked = !e.untracked && (hasFinalizer || e.unprotected)
 }
 
 // passKnownNames moves the sequence number of an index past the names that are known.

@@ -111,15 +111,15 @@ func backoffLimit(j *batchv1.Job) int {
 }
 
 func pastDeadline(o Observed, _ *tally) *verdict {
-	left, limited := deadlineIn(o)
+	left, limited := DeadlineIn(o)
 	if !limited || left > 0 {
 		return nil
 	}
 	return failure(batchv1.JobReasonDeadlineExceeded, "Job was active longer than specified deadline")
 }
 
-// deadlineIn returns how long the Job may still be active; limited is false where it may be so for ever.
-func deadlineIn(o Observed) (left time.Duration, limited bool) {
+// DeadlineIn returns how long the Job may still be active; limited is false where it may be so for ever.
+func DeadlineIn(o Observed) (left time.Duration, limited bool) {
 	start := o.startTime()
 	if o.Job.Spec.ActiveDeadlineSeconds == nil || IsSuspended(o.Job) || start == nil {
 		return 0, false

@@ -19,10 +19,11 @@ type audit struct {
 	named       map[types.UID]string    // pods that a status has named, and as what
 	parallelism map[types.UID]int32     // of each Job, the most that it ever was since it was last lowered unseen
 	madeFor     map[types.UID]types.UID // of each pod, the Job that it was made for
+	unprotected map[types.UID]bool      // pods that ran without the tracking finalizer
 }
 
 func newAudit() audit {
-	return audit{named: map[types.UID]string{}, parallelism: map[types.UID]int32{}, madeFor: map[types.UID]types.UID{}}
+	return audit{named: map[types.UID]string{}, parallelism: map[types.UID]int32{}, madeFor: map[types.UID]types.UID{}, unprotected: map[types.UID]bool{}}
 }
 
 func (a *audit) submitted(j *batchv1.Job) { a.parallelism[j.UID] = *j.Spec.Parallelism }
@@ -146,9 +147,15 @@ func (c *Cluster) auditStatus(before, after *batchv1.Job) {
 // uncountedEnds returns how many pods of j have not been named and may still be counted. One that a user has taken away from j
 // is among them: the watch may not have told yet.
 func (c *Cluster) uncountedEnds(j *batchv1.Job, as string) int {
+	pods := map[types.UID]*corev1.Pod{}
+	for _, ch := range c.log { // a pod without the finalizer may be gone by the time it is counted
+		if ch.Pod != nil {
+			pods[ch.Pod.UID] = ch.Pod
+		}
+	}
 	n := 0
-	for _, p := range c.pods {
-		if !metav1.IsControlledBy(p, j) && c.ledger.madeFor[p.UID] != j.UID || c.ledger.named[p.UID] != "" || !slices.Contains(p.Finalizers, batchv1.JobTrackingFinalizer) {
+	for _, p := range pods {
+		if !metav1.IsControlledBy(p, j) && c.ledger.madeFor[p.UID] != j.UID || c.ledger.named[p.UID] != "" || !slices.Contains(p.Finalizers, batchv1.JobTrackingFinalizer) && !c.ledger.unprotected[p.UID] {
 			continue
 		}
 		switch as {

@@ -32,6 +32,8 @@ type Cluster struct {
 	Quota int
 	// PodWebhookDown has every new pod fail, as when a webhook for pods cannot be reached.
 	PodWebhookDown bool
+	// PodWebhook, if set, may mutate each new pod or reject it, for example with WebhookDenial.
+	PodWebhook func(*corev1.Pod) error
 	// JobQuota is how many Jobs may exist; 0: any number. It binds those that are posted.
 	JobQuota int
 

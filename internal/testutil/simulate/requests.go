@@ -5,6 +5,7 @@ package simulate
 import (
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -14,6 +15,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/utils/ptr"
 )
 
@@ -40,9 +42,9 @@ func (c *Cluster) PutStatus(next *batchv1.Job) (resourceVersion string, err erro
 	}
 	stored := c.jobs[key(next)]
 	switch {
-	case stored == nil || stored.UID != next.UID:
+	case stored == nil:
 		return "", apierrors.NewNotFound(jobResource, next.Name)
-	case stored.ResourceVersion != next.ResourceVersion:
+	case stored.UID != next.UID || stored.ResourceVersion != next.ResourceVersion:
 		return "", apierrors.NewConflict(jobResource, next.Name, fmt.Errorf("version %s is stored", stored.ResourceVersion))
 	}
 	j := stored.DeepCopy()
@@ -105,7 +107,14 @@ func (c *Cluster) PostPod(p *corev1.Pod) (*corev1.Pod, error) {
 	p.UID = c.nextUID("pod")
 	p.CreationTimestamp = metav1.NewTime(c.Now.Truncate(time.Second))
 	p.Status = corev1.PodStatus{Phase: corev1.PodPending}
-	c.auditCreation(p)
+	sent := p.DeepCopy()
+	if c.PodWebhook != nil {
+		if err := c.PodWebhook(p); err != nil {
+			return nil, err
+		}
+	}
+	c.auditCreation(sent)
+	c.ledger.unprotected[p.UID] = !slices.Contains(p.Finalizers, batchv1.JobTrackingFinalizer)
 	c.storePod(p)
 	return p.DeepCopy(), lost()
 }
@@ -161,21 +170,46 @@ func (c *Cluster) podWithUID(namespace, name string, uid types.UID) (*corev1.Pod
 	return p, nil
 }
 
+// podToPatch checks the metadata in a patch. Unlike a delete precondition, a stale UID fails validation with 422.
+func (c *Cluster) podToPatch(namespace, name string, uid types.UID, resourceVersion string) (*corev1.Pod, error) {
+	switch p := c.pods[namespace+"/"+name]; {
+	case p == nil:
+		return nil, apierrors.NewNotFound(podResource, name)
+	case resourceVersion != "" && p.ResourceVersion != resourceVersion:
+		return nil, apierrors.NewConflict(podResource, name, fmt.Errorf("version %s is stored", p.ResourceVersion))
+	case p.UID != uid:
+		return nil, invalidPodMetadata(name, "uid", uid, "field is immutable")
+	default:
+		return p, nil
+	}
+}
+
+func invalidPodMetadata(name, child string, value any, detail string) error {
+	return apierrors.NewInvalid(corev1.SchemeGroupVersion.WithKind("Pod").GroupKind(), name,
+		field.ErrorList{field.Invalid(field.NewPath("metadata", child), value, detail)})
+}
+
+// WebhookDenial returns the error for a request that an admission webhook denies without a code or reason.
+func WebhookDenial(message string) error {
+	return &apierrors.StatusError{ErrStatus: metav1.Status{
+		Status: metav1.StatusFailure, Code: http.StatusBadRequest,
+		Message: `admission webhook "pods.example.com" denied the request: ` + message,
+	}}
+}
+
 // UntrackPod takes the tracking finalizer off a pod, which must have that version where one is given.
 func (c *Cluster) UntrackPod(namespace, name string, uid types.UID, resourceVersion string) error {
 	lost, err := c.request("PATCH pod")
 	if err != nil {
 		return err
 	}
-	p, err := c.podWithUID(namespace, name, uid)
+	p, err := c.podToPatch(namespace, name, uid, resourceVersion)
 	if err != nil {
 		return err
 	}
-	if resourceVersion != "" && p.ResourceVersion != resourceVersion {
-		return apierrors.NewConflict(podResource, name, fmt.Errorf("version %s is stored", p.ResourceVersion))
-	}
 	if slices.Contains(p.Finalizers, batchv1.JobTrackingFinalizer) {
 		c.auditUntracking(p)
+		c.ledger.unprotected[p.UID] = !finished(p) && p.DeletionTimestamp == nil
 		p = p.DeepCopy()
 		p.Finalizers = without(p.Finalizers, batchv1.JobTrackingFinalizer)
 		c.storePod(p)
@@ -189,15 +223,12 @@ func (c *Cluster) AdoptPod(j *batchv1.Job, name string, uid types.UID, resourceV
 	if err != nil {
 		return nil, err
 	}
-	p, err := c.podWithUID(j.Namespace, name, uid)
+	p, err := c.podToPatch(j.Namespace, name, uid, resourceVersion)
 	if err != nil {
 		return nil, err
 	}
-	if p.ResourceVersion != resourceVersion {
-		return nil, apierrors.NewConflict(podResource, name, fmt.Errorf("version %s is stored", p.ResourceVersion))
-	}
 	if ref := metav1.GetControllerOf(p); ref != nil && ref.UID != j.UID {
-		return nil, apierrors.NewInvalid(corev1.SchemeGroupVersion.WithKind("Pod").GroupKind(), name, nil)
+		return nil, invalidPodMetadata(name, "ownerReferences", j.UID, "Only one reference can have Controller set to true")
 	}
 	p = p.DeepCopy()
 	p.OwnerReferences = slices.DeleteFunc(p.OwnerReferences, func(r metav1.OwnerReference) bool { return r.UID == j.UID })
@@ -215,7 +246,7 @@ func (c *Cluster) ReleasePod(j *batchv1.Job, name string, uid types.UID) (*corev
 	if err != nil {
 		return nil, err
 	}
-	p, err := c.podWithUID(j.Namespace, name, uid)
+	p, err := c.podToPatch(j.Namespace, name, uid, "")
 	if err != nil {
 		return nil, err
 	}

@@ -78,8 +78,9 @@ func TestReleasedDataDirectoryOpensWhole(t *testing.T) {
 	drover("suspend cronjob/tick")
 	tick := regexp.MustCompile(`tick-\d+`).FindString(drover("ls jobs"))
 	await("history cronjob/tick", tick)
-	drover("kubectl delete pods -l job-name=finished")
-	await("logs job/finished", "retained output")
+	await("ls jobs failed", "Failed:")
+	drover("kubectl delete pods -l job-name=failed")
+	await("logs job/failed", "retained output")
 
 	const identities = `kubectl get jobs.batch,cronjobs.batch,vcjob,pods -o jsonpath={.items[*].metadata.uid}`
 	const finished = "kubectl get job finished -o json"
@@ -105,7 +106,8 @@ func TestReleasedDataDirectoryOpensWhole(t *testing.T) {
 	if got := drover(finished); got != job {
 		t.Errorf("the finished Job changed from\n%s\nto\n%s", job, got)
 	}
-	await("logs job/finished", "retained output")
+	await("logs job/finished", "done")
+	await("logs job/failed", "retained output")
 	await("history cronjob/tick", tick)
 }
 

@@ -63,9 +63,10 @@ func Command(tb testing.TB, args ...string) *exec.Cmd {
 
 // Options say which plane to start.
 type Options struct {
-	Dir     string   // data directory; "": a temporary one of the test
-	Durable bool     // without --ephemeral
-	Args    []string // more for "drover up"
+	Dir     string          // data directory; "": a temporary one of the test
+	Durable bool            // without --ephemeral
+	Args    []string        // more for "drover up"
+	Prepare func(*exec.Cmd) // adjusts the command before it starts
 }
 
 // Plane is a running plane.
@@ -115,6 +116,9 @@ func Launch(tb testing.TB, o Options) *Plane {
 	}
 	// A test that is cut off must not leave a plane behind.
 	p.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}
+	if o.Prepare != nil {
+		o.Prepare(p.cmd)
+	}
 	started := make(chan error)
 	go func() {
 		// The kernel sends the signal when the thread ends that has started the process.

@@ -8,7 +8,16 @@ items:
     template: &short
       spec:
         restartPolicy: Never
-        containers: [{name: main, image: busybox, command: [echo, retained output]}]
+        containers: [{name: main, image: busybox, command: [echo, done]}]
+- apiVersion: batch/v1
+  kind: Job
+  metadata: {name: failed}
+  spec:
+    backoffLimit: 0
+    template:
+      spec:
+        restartPolicy: Never
+        containers: [{name: main, image: busybox, command: [sh, -c, echo retained output; exit 3]}]
 - apiVersion: batch/v1
   kind: CronJob
   metadata: {name: tick}

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"sync"
 
-	process "github.com/drover-dev/drover/internal/node/runtime/host"
+	"github.com/drover-dev/drover/internal/node/runtime"
 )
 
 // accounts are what this machine knows of its users and its shell. What was found is not looked up again: a burst of pods asks
@@ -45,7 +45,7 @@ func (a *accounts) primaryGroup(uid int64, root string) *int64 {
 }
 
 // home returns the home directory of the container's user.
-func (a *accounts) home(spec *process.Spec) string {
+func (a *accounts) home(spec *runtime.Spec) string {
 	uid := int64(os.Geteuid())
 	if spec.UID != nil {
 		uid = *spec.UID

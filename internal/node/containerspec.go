@@ -20,7 +20,7 @@ import (
 	"github.com/drover-dev/drover/internal/node/hostfiles"
 	"github.com/drover-dev/drover/internal/node/image"
 	"github.com/drover-dev/drover/internal/node/logs"
-	process "github.com/drover-dev/drover/internal/node/runtime/host"
+	"github.com/drover-dev/drover/internal/node/runtime"
 	"github.com/drover-dev/drover/internal/node/volume"
 )
 
@@ -30,14 +30,14 @@ const defaultPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bi
 // accountPath is where the API server's admission mounts the token of a pod's service account.
 const accountPath = "/var/run/secrets/kubernetes.io/serviceaccount"
 
-// Places returns the directories at which the containers of most pods have something mounted, for process.Config. On most machines
+// Places returns the directories at which the containers of most pods have something mounted, for host.Config. On most machines
 // /var/run is a link to /run.
 func Places() []string { return []string{accountPath, strings.TrimPrefix(accountPath, "/var")} }
 
 // containerSpec says what the runtime has to start for one attempt of a container. An error is trouble with the container's
 // configuration, in kubelet's words.
-func (n *Node) containerSpec(ctx context.Context, pod *corev1.Pod, c *corev1.Container, img image.Image, volumes *volume.Set, id identity) (process.Spec, error) {
-	spec := process.Spec{
+func (n *Node) containerSpec(ctx context.Context, pod *corev1.Pod, c *corev1.Container, img image.Image, volumes *volume.Set, id identity) (runtime.Spec, error) {
+	spec := runtime.Spec{
 		ID:          containerID(pod.UID, c.Name, id.attempt),
 		Labels:      id.labels(),
 		Dir:         c.WorkingDir,
@@ -84,7 +84,7 @@ func (n *Node) containerSpec(ctx context.Context, pod *corev1.Pod, c *corev1.Con
 	if err != nil {
 		return spec, err
 	}
-	if n.features.Isolation != process.Full {
+	if n.features.Isolation != runtime.Full {
 		// The API server gives every pod this one. Nobody who writes a pod asks for it, so it is no reason to refuse the pod.
 		mounts = slices.DeleteFunc(mounts, func(m volume.Mount) bool { return m.Target == accountPath })
 	}
@@ -95,7 +95,7 @@ func (n *Node) containerSpec(ctx context.Context, pod *corev1.Pod, c *corev1.Con
 	mounts = append(mounts, own...)
 	volume.SortMounts(mounts)
 	for _, m := range mounts {
-		spec.Mounts = append(spec.Mounts, process.Mount{Source: m.Source, Target: m.Target, ReadOnly: m.ReadOnly})
+		spec.Mounts = append(spec.Mounts, runtime.Mount{Source: m.Source, Target: m.Target, ReadOnly: m.ReadOnly})
 	}
 	return spec, nil
 }
@@ -134,7 +134,7 @@ func (n *Node) serviceEnvOf(pod *corev1.Pod) map[string]string {
 //
 // Where containers have no view of their own of the file system there are none: the pod did not ask for them.
 func (n *Node) ownMounts(pod *corev1.Pod, c *corev1.Container, img image.Image, have []volume.Mount, id identity) ([]volume.Mount, error) {
-	if n.features.Isolation != process.Full {
+	if n.features.Isolation != runtime.Full {
 		return nil, nil
 	}
 	dir := n.volumes.PodDir(pod.UID)
@@ -186,14 +186,14 @@ func touch(path string, mode os.FileMode) error {
 }
 
 // setUser sets who the container's processes are and what they may do.
-func (n *Node) setUser(spec *process.Spec, pod *corev1.Pod, c *corev1.Container, img image.Image) error {
+func (n *Node) setUser(spec *runtime.Spec, pod *corev1.Pod, c *corev1.Container, img image.Image) error {
 	spec.UID, spec.GID = img.UID, img.GID
 	spec.OOMScoreAdj = oomScore(pod, c, n.machine.MemoryBytes)
 	nonRoot := false
 	if sc := pod.Spec.SecurityContext; sc != nil {
 		override(&spec.UID, sc.RunAsUser)
 		override(&spec.GID, sc.RunAsGroup)
-		if n.features.Isolation != process.Full || !n.features.UserNamespace { // otherwise there is one group, and volumes belong to this user
+		if n.features.Isolation != runtime.Full || !n.features.UserNamespace { // otherwise there is one group, and volumes belong to this user
 			spec.Groups = append(spec.Groups, sc.SupplementalGroups...)
 			if sc.FSGroup != nil {
 				spec.Groups = append(spec.Groups, *sc.FSGroup)
@@ -250,8 +250,8 @@ func isTrue(b *bool) bool { return b != nil && *b }
 
 // limitsOf turns requests and limits into what the kernel can enforce. What the pod as a whole may have bounds each container that says
 // nothing for itself.
-func limitsOf(pod *corev1.Pod, c *corev1.Container) process.Limits {
-	var l process.Limits
+func limitsOf(pod *corev1.Pod, c *corev1.Container) runtime.Limits {
+	var l runtime.Limits
 	requests, limits := c.Resources.Requests, c.Resources.Limits
 	cpu, memory := limits.Cpu(), limits.Memory()
 	if r := pod.Spec.Resources; r != nil {
@@ -299,7 +299,7 @@ func oomScore(pod *corev1.Pod, c *corev1.Container, machineBytes int64) int {
 }
 
 // userOf says in a container's status who its processes are.
-func userOf(spec process.Spec) *corev1.ContainerUser {
+func userOf(spec runtime.Spec) *corev1.ContainerUser {
 	u := &corev1.LinuxContainerUser{UID: int64(os.Geteuid()), GID: int64(os.Getegid()), SupplementalGroups: spec.Groups}
 	if spec.UID != nil {
 		u.UID = *spec.UID

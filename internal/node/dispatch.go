@@ -12,7 +12,7 @@ import (
 
 	"github.com/drover-dev/drover/internal/node/hostfiles"
 	"github.com/drover-dev/drover/internal/node/podlife"
-	process "github.com/drover-dev/drover/internal/node/runtime/host"
+	"github.com/drover-dev/drover/internal/node/runtime"
 )
 
 // saw hands a new version of a pod to its worker, and makes one for a pod that is not finished.
@@ -104,7 +104,7 @@ func (n *Node) takeOnLocked(ctx context.Context, pod *corev1.Pod) {
 	found := n.found[pod.UID]
 	delete(n.found, pod.UID)
 	n.recoverContainers(w, found)
-	if host, domain := hostfiles.Name(pod, n.cfg.ClusterDomain); domain != "" && n.features.Isolation == process.Full {
+	if host, domain := hostfiles.Name(pod, n.cfg.ClusterDomain); domain != "" && n.features.Isolation == runtime.Full {
 		n.neighbours.join(pod.UID, host, domain, len(found) > 0)
 	}
 	if len(w.containers) == 0 {

@@ -21,12 +21,12 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/runtime"
+	apiruntime "k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes/fake"
 	ktesting "k8s.io/client-go/testing"
 
-	process "github.com/drover-dev/drover/internal/node/runtime/host"
+	"github.com/drover-dev/drover/internal/node/runtime"
 )
 
 // fakeRuntime runs nothing. What a container does is said by its arguments:
@@ -50,18 +50,18 @@ type fakeRuntime struct {
 	failStarts []error       // of the next starts
 	execs      map[string]func() (int, error)
 	answer     func(id string) // is what a container does when somebody attaches
-	features   process.Features
+	features   runtime.Features
 }
 
 type fakeContainer struct {
-	status process.Status
+	status runtime.Status
 	done   chan struct{}
 }
 
 func newFakeRuntime() *fakeRuntime {
 	return &fakeRuntime{
 		began: time.Now(), containers: map[string]*fakeContainer{}, execs: map[string]func() (int, error){},
-		features: process.Features{Isolation: process.Full},
+		features: runtime.Features{Isolation: runtime.Full},
 	}
 }
 
@@ -75,7 +75,7 @@ func short(id string) string {
 	return name
 }
 
-func (r *fakeRuntime) Start(_ context.Context, spec process.Spec) (process.Status, error) {
+func (r *fakeRuntime) Start(_ context.Context, spec runtime.Spec) (runtime.Status, error) {
 	r.mu.Lock()
 	r.starting++
 	r.most = max(r.most, r.starting)
@@ -90,16 +90,16 @@ func (r *fakeRuntime) Start(_ context.Context, spec process.Spec) (process.Statu
 	if len(r.failStarts) > 0 {
 		err := r.failStarts[0]
 		r.failStarts = r.failStarts[1:]
-		return process.Status{}, err
+		return runtime.Status{}, err
 	}
 	if r.containers[spec.ID] != nil {
-		return process.Status{}, fmt.Errorf("starting container %q: %w", spec.ID, process.ErrExists)
+		return runtime.Status{}, fmt.Errorf("starting container %q: %w", spec.ID, runtime.ErrExists)
 	}
 	if strings.HasSuffix(spec.Args[0], "nocommand") {
-		return process.Status{}, errors.Join(&process.StartError{Step: "executing", Errno: syscall.ENOENT}, process.ErrCommandNotFound)
+		return runtime.Status{}, errors.Join(&runtime.StartError{Step: "executing", Errno: syscall.ENOENT}, runtime.ErrCommandNotFound)
 	}
 	r.note("start %s", short(spec.ID))
-	c := &fakeContainer{status: process.Status{Spec: spec, State: process.Running, PID: 1, StartedAt: time.Now()}, done: make(chan struct{})}
+	c := &fakeContainer{status: runtime.Status{Spec: spec, State: runtime.Running, PID: 1, StartedAt: time.Now()}, done: make(chan struct{})}
 	r.containers[spec.ID] = c
 	switch spec.Args[0] {
 	case "exit":
@@ -120,14 +120,14 @@ func (r *fakeRuntime) Start(_ context.Context, spec process.Spec) (process.Statu
 func (r *fakeRuntime) end(id string, code, signal int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if c := r.containers[id]; c != nil && c.status.State == process.Running {
+	if c := r.containers[id]; c != nil && c.status.State == runtime.Running {
 		r.endLocked(c, code, signal)
 	}
 }
 
 func (r *fakeRuntime) endLocked(c *fakeContainer, code, signal int) {
-	c.status.State, c.status.PID = process.Exited, 0
-	c.status.Exit = &process.Exit{Code: code, Signal: signal, FinishedAt: time.Now()}
+	c.status.State, c.status.PID = runtime.Exited, 0
+	c.status.Exit = &runtime.Exit{Code: code, Signal: signal, FinishedAt: time.Now()}
 	close(c.done)
 }
 
@@ -136,17 +136,17 @@ func (r *fakeRuntime) lose(id string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	c := r.containers[id]
-	c.status.State, c.status.PID, c.status.Reason = process.Lost, 0, "its init was killed"
+	c.status.State, c.status.PID, c.status.Reason = runtime.Lost, 0, "its init was killed"
 	close(c.done)
 }
 
-func (r *fakeRuntime) Status(id string) (process.Status, bool) {
+func (r *fakeRuntime) Status(id string) (runtime.Status, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if c := r.containers[id]; c != nil {
 		return c.status, true
 	}
-	return process.Status{}, false
+	return runtime.Status{}, false
 }
 
 func (r *fakeRuntime) Done(id string) <-chan struct{} {
@@ -165,10 +165,10 @@ func (r *fakeRuntime) Signal(id string, sig syscall.Signal) error {
 	defer r.mu.Unlock()
 	c := r.containers[id]
 	if c == nil {
-		return process.ErrNotFound
+		return runtime.ErrNotFound
 	}
-	if c.status.State != process.Running {
-		return process.ErrNotRunning
+	if c.status.State != runtime.Running {
+		return runtime.ErrNotRunning
 	}
 	r.note("%s %s", sig, short(id))
 	args := c.status.Spec.Args
@@ -184,7 +184,7 @@ func (r *fakeRuntime) Signal(id string, sig syscall.Signal) error {
 	return nil
 }
 
-func (r *fakeRuntime) Exec(ctx context.Context, id string, e process.Exec) (int, error) {
+func (r *fakeRuntime) Exec(ctx context.Context, id string, e runtime.Exec) (int, error) {
 	r.mu.Lock()
 	answer := r.execs[e.Args[0]]
 	if e.Args[0] == "preStop" || e.Args[0] == "postStart" {
@@ -207,7 +207,7 @@ func (r *fakeRuntime) Stdin(id string) (io.WriteCloser, error) {
 }
 
 func (*fakeRuntime) CloseStdin(string) error                 { return nil }
-func (*fakeRuntime) Resize(string, process.WindowSize) error { return nil }
+func (*fakeRuntime) Resize(string, runtime.WindowSize) error { return nil }
 
 // closedInput is the standard input of a container that reads nothing.
 type closedInput struct{}
@@ -222,17 +222,17 @@ func (r *fakeRuntime) Remove(_ context.Context, id string) error {
 	return nil
 }
 
-func (r *fakeRuntime) List() []process.Status {
+func (r *fakeRuntime) List() []runtime.Status {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	var list []process.Status
+	var list []runtime.Status
 	for _, c := range r.containers {
 		list = append(list, c.status)
 	}
 	return list
 }
 
-func (r *fakeRuntime) Features() process.Features { return r.features }
+func (r *fakeRuntime) Features() runtime.Features { return r.features }
 
 // story returns what the runtime was asked for, in order.
 func (r *fakeRuntime) story() []string {
@@ -277,8 +277,8 @@ func inWorld(t *testing.T, edit func(*world), test func(w *world)) {
 func numberVersions(client *fake.Clientset) {
 	var mu sync.Mutex
 	version := 0
-	client.PrependReactor("*", "*", func(action ktesting.Action) (bool, runtime.Object, error) {
-		var obj runtime.Object
+	client.PrependReactor("*", "*", func(action ktesting.Action) (bool, apiruntime.Object, error) {
+		var obj apiruntime.Object
 		if a, ok := action.(ktesting.CreateAction); ok { // an update is one, too
 			obj = a.GetObject()
 		}

@@ -9,7 +9,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 
-	process "github.com/drover-dev/drover/internal/node/runtime/host"
+	"github.com/drover-dev/drover/internal/node/runtime"
+	"github.com/drover-dev/drover/internal/node/runtime/host"
 )
 
 func limits(pairs ...string) corev1.ResourceRequirements {
@@ -25,12 +26,12 @@ func TestLimitsOfThePodBoundItsContainers(t *testing.T) {
 	for name, tc := range map[string]struct {
 		pod  *corev1.ResourceRequirements
 		own  corev1.ResourceRequirements
-		want process.Limits
+		want runtime.Limits
 	}{
-		"none":                         {want: process.Limits{}},
-		"the container's own":          {own: limits("memory", "1Mi"), want: process.Limits{MemoryBytes: 1 << 20}},
-		"the pod's":                    {pod: &whole, want: process.Limits{CPUMillis: 500, MemoryBytes: 64 << 20}},
-		"the pod's where it says less": {pod: &whole, own: limits("memory", "1Mi"), want: process.Limits{CPUMillis: 500, MemoryBytes: 1 << 20}},
+		"none":                         {want: runtime.Limits{}},
+		"the container's own":          {own: limits("memory", "1Mi"), want: runtime.Limits{MemoryBytes: 1 << 20}},
+		"the pod's":                    {pod: &whole, want: runtime.Limits{CPUMillis: 500, MemoryBytes: 64 << 20}},
+		"the pod's where it says less": {pod: &whole, own: limits("memory", "1Mi"), want: runtime.Limits{CPUMillis: 500, MemoryBytes: 1 << 20}},
 	} {
 		pod := newPod("p", never, "c: x")
 		pod.Spec.Resources, pod.Spec.Containers[0].Resources = tc.pod, tc.own
@@ -41,7 +42,7 @@ func TestLimitsOfThePodBoundItsContainers(t *testing.T) {
 }
 
 func TestWhatAContainerWritesToItsRootCounts(t *testing.T) {
-	r := newRealNode(t, process.Auto)
+	r := newRealNode(t, host.Auto)
 	if !r.isolated() {
 		t.Skip("containers write to the files of the machine itself where it cannot isolate them, and nobody can tell whose they are")
 	}
@@ -62,7 +63,7 @@ func TestWhatAContainerWritesToItsRootCounts(t *testing.T) {
 }
 
 func TestAMemoryVolumeIsNoBiggerThanItsPod(t *testing.T) {
-	r := newRealNode(t, process.Auto)
+	r := newRealNode(t, host.Auto)
 	if !r.isolated() || r.memory == "" {
 		t.Skip("volumes in memory need the rights of root")
 	}

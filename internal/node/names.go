@@ -11,7 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	process "github.com/drover-dev/drover/internal/node/runtime/host"
+	"github.com/drover-dev/drover/internal/node/runtime"
 )
 
 // Labels under which the runtime keeps what the node must know of a container that it finds again.
@@ -145,10 +145,10 @@ func findContainer(spec *corev1.PodSpec, name string) *corev1.Container {
 func podKey(pod *corev1.Pod) string { return pod.Namespace + "/" + pod.Name }
 
 // RunningPods returns how many pods the running containers among statuses belong to.
-func RunningPods(statuses []process.Status) int {
+func RunningPods(statuses []runtime.Status) int {
 	pods := map[string]bool{}
 	for _, s := range statuses {
-		if s.State == process.Running {
+		if s.State == runtime.Running {
 			pods[s.Spec.Labels[labelUID]] = true
 		}
 	}

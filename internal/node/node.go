@@ -18,7 +18,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
-	"k8s.io/apimachinery/pkg/runtime"
+	apiruntime "k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/client-go/kubernetes"
@@ -34,7 +34,7 @@ import (
 	"github.com/drover-dev/drover/internal/node/objects"
 	"github.com/drover-dev/drover/internal/node/probe"
 	"github.com/drover-dev/drover/internal/node/retain"
-	process "github.com/drover-dev/drover/internal/node/runtime/host"
+	"github.com/drover-dev/drover/internal/node/runtime"
 	"github.com/drover-dev/drover/internal/node/volume"
 )
 
@@ -42,14 +42,14 @@ import (
 type Node struct {
 	cfg    Config
 	client kubernetes.Interface
-	rt     Runtime
+	rt     runtime.Runtime
 	tls    *tls.Config
 	clock  clock.WithTicker
 	log    *slog.Logger
 
 	podsDir, logDir string
 	machine         machine.Facts
-	features        process.Features
+	features        runtime.Features
 	allocatable     corev1.ResourceList
 	serviceEnv      map[string]string
 	images          image.Table
@@ -76,7 +76,7 @@ type Node struct {
 	workers  map[types.UID]*worker
 	finished map[types.UID]*corev1.Pod // with final statuses that the informer may not have seen yet
 	deleting map[types.UID]bool        // finished pods whose objects are being deleted
-	found    map[types.UID][]process.Status
+	found    map[types.UID][]runtime.Status
 	node     *corev1.Node // as the API server has it
 }
 
@@ -85,7 +85,7 @@ var retained = retain.Bounds{Pods: 500, Bytes: 1 << 30, Age: 7 * 24 * time.Hour}
 
 // New returns a node that does nothing yet. It listens already, so that its port is known. serving has the certificate of the node's API
 // and the authorities of its clients' certificates; without it (nil) the node serves no API, and logs and exec do not work.
-func New(cfg Config, client kubernetes.Interface, rt Runtime, serving *tls.Config) (*Node, error) {
+func New(cfg Config, client kubernetes.Interface, rt runtime.Runtime, serving *tls.Config) (*Node, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("configuring the node: %w", err)
 	}
@@ -223,7 +223,7 @@ func (n *Node) newInformer() cache.SharedIndexInformer {
 	here := fields.OneTermEqualSelector("spec.nodeName", n.cfg.Name).String()
 	pods := n.client.CoreV1().Pods(metav1.NamespaceAll)
 	lw := cache.ToListWatcherWithWatchListSemantics(&cache.ListWatch{
-		ListWithContextFunc: func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) {
+		ListWithContextFunc: func(ctx context.Context, o metav1.ListOptions) (apiruntime.Object, error) {
 			o.FieldSelector = here
 			return pods.List(ctx, o)
 		},

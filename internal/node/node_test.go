@@ -20,14 +20,14 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/runtime"
+	apiruntime "k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
 	ktesting "k8s.io/client-go/testing"
 	"k8s.io/utils/ptr"
 
 	"github.com/drover-dev/drover/internal/node/kubeletapi"
 	"github.com/drover-dev/drover/internal/node/logs"
-	process "github.com/drover-dev/drover/internal/node/runtime/host"
+	"github.com/drover-dev/drover/internal/node/runtime"
 )
 
 const (
@@ -505,7 +505,7 @@ func TestABurstOfPodsIsStartedAFewAtATime(t *testing.T) {
 func TestAConflictIsDecidedAgain(t *testing.T) {
 	inWorld(t, func(w *world) {
 		conflicts := 2
-		w.client.PrependReactor("update", "pods", func(a ktesting.Action) (bool, runtime.Object, error) {
+		w.client.PrependReactor("update", "pods", func(a ktesting.Action) (bool, apiruntime.Object, error) {
 			if a.GetSubresource() != "status" || conflicts == 0 {
 				return false, nil, nil
 			}
@@ -522,7 +522,7 @@ func TestAConflictIsDecidedAgain(t *testing.T) {
 func TestAnAPIServerThatIsAwayIsWaitedFor(t *testing.T) {
 	inWorld(t, func(w *world) {
 		until := time.Now().Add(time.Minute)
-		w.client.PrependReactor("update", "pods", func(ktesting.Action) (bool, runtime.Object, error) {
+		w.client.PrependReactor("update", "pods", func(ktesting.Action) (bool, apiruntime.Object, error) {
 			return time.Now().Before(until), nil, errors.New("connection refused")
 		})
 	}, func(w *world) {
@@ -655,7 +655,7 @@ func TestLeftoversOfAnEarlierRunAreRemoved(t *testing.T) {
 			}
 		}
 		id := identity{uid: "gone", namespace: "ns", name: "gone", container: "c", grace: 5 * time.Second}
-		if _, err := w.rt.Start(context.Background(), process.Spec{ID: "gone.c.0", Labels: id.labels(), Args: []string{"run"}}); err != nil {
+		if _, err := w.rt.Start(context.Background(), runtime.Spec{ID: "gone.c.0", Labels: id.labels(), Args: []string{"run"}}); err != nil {
 			w.t.Fatal(err)
 		}
 	}, func(w *world) {
@@ -668,7 +668,7 @@ func TestLeftoversOfAnEarlierRunAreRemoved(t *testing.T) {
 
 func TestTheNodeObject(t *testing.T) {
 	inWorld(t, func(w *world) {
-		w.rt.features = process.Features{Isolation: process.None, Isolated: process.Feature{Reason: "not root"}, Memory: process.Feature{Available: true}, PIDs: process.Feature{Available: true}}
+		w.rt.features = runtime.Features{Isolation: runtime.None, Isolated: runtime.Feature{Reason: "not root"}, Memory: runtime.Feature{Available: true}, PIDs: runtime.Feature{Available: true}}
 		w.cfg.Labels = map[string]string{"disk": "ssd"}
 		w.cfg.Heartbeat = 10 * time.Second
 	}, func(w *world) {

@@ -18,7 +18,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/runtime"
+	apiruntime "k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/kubernetes/fake"
 	ktesting "k8s.io/client-go/testing"
 	"k8s.io/utils/ptr"
@@ -26,7 +26,8 @@ import (
 	"github.com/drover-dev/drover/internal/node/image"
 	"github.com/drover-dev/drover/internal/node/kubeletapi"
 	"github.com/drover-dev/drover/internal/node/memory"
-	process "github.com/drover-dev/drover/internal/node/runtime/host"
+	"github.com/drover-dev/drover/internal/node/runtime"
+	"github.com/drover-dev/drover/internal/node/runtime/host"
 )
 
 // realNode is a node with real processes, on an API server in memory.
@@ -34,15 +35,15 @@ type realNode struct {
 	t      *testing.T
 	client *fake.Clientset
 	node   *Node
-	rt     *process.Runtime
+	rt     *host.Runtime
 	dir    string
 	memory string // in memory, for the small files of pods; "": they lie on disk
 	stop   func()
 
-	isolation process.Isolation
+	isolation runtime.Isolation
 }
 
-func newRealNode(t *testing.T, isolation process.Isolation) *realNode {
+func newRealNode(t *testing.T, isolation runtime.Isolation) *realNode {
 	t.Helper()
 	r := &realNode{t: t, client: fake.NewClientset(), dir: t.TempDir(), memory: filepath.Join(t.TempDir(), "memory"), isolation: isolation}
 	if _, err := memory.Mount(r.memory); err != nil {
@@ -50,7 +51,7 @@ func newRealNode(t *testing.T, isolation process.Isolation) *realNode {
 		r.memory = ""
 	}
 	numberVersions(r.client)
-	r.client.PrependReactor("create", "serviceaccounts", func(a ktesting.Action) (bool, runtime.Object, error) {
+	r.client.PrependReactor("create", "serviceaccounts", func(a ktesting.Action) (bool, apiruntime.Object, error) {
 		return true, &authenticationv1.TokenRequest{Status: authenticationv1.TokenRequestStatus{
 			Token: "the-token", ExpirationTimestamp: metav1.NewTime(time.Now().Add(time.Hour)),
 		}}, nil
@@ -102,9 +103,9 @@ func (r *realNode) hidden() []string {
 	return []string{r.dir, r.memory}
 }
 
-func (r *realNode) newRuntime() *process.Runtime {
+func (r *realNode) newRuntime() *host.Runtime {
 	r.t.Helper()
-	rt, err := process.New(process.Config{Dir: filepath.Join(r.dir, "runtime"), MemoryDir: r.memory, Places: Places(), Hide: r.hidden(), Isolation: r.isolation, Log: slog.New(slog.DiscardHandler)})
+	rt, err := host.New(host.Config{Dir: filepath.Join(r.dir, "runtime"), MemoryDir: r.memory, Places: Places(), Hide: r.hidden(), Isolation: r.isolation, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -141,7 +142,7 @@ func (r *realNode) start() {
 	}
 }
 
-func (r *realNode) create(objects ...runtime.Object) {
+func (r *realNode) create(objects ...apiruntime.Object) {
 	r.t.Helper()
 	for _, o := range objects {
 		var err error
@@ -201,10 +202,10 @@ func script(pod *corev1.Pod, text string) *corev1.Pod {
 
 // isolated reports whether containers have a view of their own of the file system here. Where they have not, what needs that fails, and
 // the cases about it say so.
-func (r *realNode) isolated() bool { return r.rt.Features().Isolation == process.Full }
+func (r *realNode) isolated() bool { return r.rt.Features().Isolation == runtime.Full }
 
 func TestAProcessReadsItsEnvironment(t *testing.T) {
-	r := newRealNode(t, process.Auto)
+	r := newRealNode(t, host.Auto)
 	r.create(
 		&corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "cm"}, Data: map[string]string{"FROM_CM": "1", "key": "of-cm"}},
 		&corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "sec"}, Data: map[string][]byte{"FROM_SECRET": []byte("2"), "key": []byte("of-secret")}},
@@ -266,7 +267,7 @@ args plain $(PLAIN)
 }
 
 func TestAPodOnTheHostsNetworkHasTheMachinesName(t *testing.T) {
-	r := newRealNode(t, process.Auto)
+	r := newRealNode(t, host.Auto)
 	if !r.isolated() {
 		t.Skip("a process without a UTS namespace always has it")
 	}
@@ -311,7 +312,7 @@ func TestOutOfMemoryABestEffortPodGoesFirst(t *testing.T) {
 }
 
 func TestAProcessReadsItsVolumes(t *testing.T) {
-	r := newRealNode(t, process.Auto)
+	r := newRealNode(t, host.Auto)
 	if !r.isolated() {
 		checkRefusal(r)
 		return
@@ -430,7 +431,7 @@ func (r *realNode) awaitNoFiles(uid string) {
 }
 
 func TestAMachineThatCannotIsolate(t *testing.T) {
-	checkRefusal(newRealNode(t, process.None))
+	checkRefusal(newRealNode(t, runtime.None))
 }
 
 // checkRefusal shows what a machine without isolation does with a volume: the pod waits, and its status says why.
@@ -446,12 +447,12 @@ func checkRefusal(r *realNode) {
 	r.awaitPhase("account", corev1.PodSucceeded)
 	r.await("p", "refused", func(p *corev1.Pod) bool {
 		return len(p.Status.ContainerStatuses) > 0 && p.Status.ContainerStatuses[0].State.Waiting != nil &&
-			strings.Contains(p.Status.ContainerStatuses[0].State.Waiting.Message, "not possible here")
+			strings.Contains(p.Status.ContainerStatuses[0].State.Waiting.Message, "not supported on this node")
 	})
 }
 
 func TestRealContainersEndWithTheirTrueCodes(t *testing.T) {
-	r := newRealNode(t, process.Auto)
+	r := newRealNode(t, host.Auto)
 	cases := map[string]struct{ script, want string }{
 		"zero":    {"exit 0", "Completed 0"},
 		"seven":   {"exit 7", "Error 7"},
@@ -475,7 +476,7 @@ func TestRealContainersEndWithTheirTrueCodes(t *testing.T) {
 }
 
 func TestARealContainerIsAskedToEndAndThenKilled(t *testing.T) {
-	r := newRealNode(t, process.Auto)
+	r := newRealNode(t, host.Auto)
 	listens := script(newPod("listens", always, "c: x"), `trap 'echo heard; exit 3' TERM; echo up; while :; do sleep 0.05; done`)
 	deaf := script(newPod("deaf", always, "c: x"), `trap '' TERM; echo up; while :; do sleep 0.05; done`)
 	r.create(listens, deaf)
@@ -533,7 +534,7 @@ func lastWritten(client *fake.Clientset, name string) *corev1.Pod {
 }
 
 func TestRealContainersGoOnWhileTheNodeIsAway(t *testing.T) {
-	r := newRealNode(t, process.Auto)
+	r := newRealNode(t, host.Auto)
 	gate := filepath.Join(t.TempDir(), "gate")
 	ends := script(newPod("ends", never, "c: x"), fmt.Sprintf(`echo up; while [ ! -e %s ]; do sleep 0.05; done; exit 5`, gate))
 	stays := script(newPod("stays", never, "c: x"), `echo up; exec sleep 1000`)
@@ -568,7 +569,7 @@ func pidOf(r *realNode, id string) int {
 }
 
 func TestExecAndAttachInARealContainer(t *testing.T) {
-	r := newRealNode(t, process.Auto)
+	r := newRealNode(t, host.Auto)
 	pod := script(newPod("p", never, "c: x"), `echo up; while read line; do echo "got $line"; done; echo end`)
 	pod.Spec.Containers[0].Stdin, pod.Spec.Containers[0].StdinOnce = true, true
 	r.create(pod)
@@ -596,7 +597,7 @@ func TestExecAndAttachInARealContainer(t *testing.T) {
 }
 
 func TestAShellThatKnowsWhatBusyboxKnows(t *testing.T) {
-	r := newRealNode(t, process.Auto)
+	r := newRealNode(t, host.Auto)
 	if _, err := os.Stat("/bin/bash"); err != nil || !r.isolated() {
 		img, _, err := image.Defaults().Lookup("busybox")
 		if err != nil {
@@ -611,7 +612,7 @@ func TestAShellThatKnowsWhatBusyboxKnows(t *testing.T) {
 }
 
 func TestSecretsStayInMemory(t *testing.T) {
-	r := newRealNode(t, process.Auto)
+	r := newRealNode(t, host.Auto)
 	if r.memory == "" || !r.isolated() {
 		t.Skip("only root can mount a tmpfs on the host")
 	}

@@ -19,12 +19,12 @@ import (
 
 	"github.com/drover-dev/drover/internal/node/logs"
 	"github.com/drover-dev/drover/internal/node/podlife"
-	process "github.com/drover-dev/drover/internal/node/runtime/host"
+	"github.com/drover-dev/drover/internal/node/runtime"
 )
 
 // findContainers notes what the runtime has of an earlier run, for the workers of the pods it belongs to.
 func (n *Node) findContainers() {
-	found := map[types.UID][]process.Status{}
+	found := map[types.UID][]runtime.Status{}
 	for _, status := range n.rt.List() {
 		id, err := identify(status.Spec.Labels)
 		if err != nil {
@@ -39,7 +39,7 @@ func (n *Node) findContainers() {
 }
 
 // recoverContainers tells a new worker what is known of its pod's containers from an earlier run of the node.
-func (n *Node) recoverContainers(w *worker, found []process.Status) {
+func (n *Node) recoverContainers(w *worker, found []runtime.Status) {
 	now := n.clock.Now()
 	attempts := map[string][]podlife.Attempt{}
 	images := map[string]string{}
@@ -86,7 +86,7 @@ func (n *Node) clearOrphans(ctx context.Context) {
 }
 
 // clearPod ends the containers of a pod that has no worker, and removes them.
-func (n *Node) clearPod(ctx context.Context, uid types.UID, statuses []process.Status) {
+func (n *Node) clearPod(ctx context.Context, uid types.UID, statuses []runtime.Status) {
 	if gone, err := n.confirmGone(ctx, uid, statuses); err != nil || !gone {
 		if err != nil && ctx.Err() == nil {
 			n.log.Warn("Containers of an unknown pod are left alone", "uid", uid, "err", err)
@@ -97,14 +97,14 @@ func (n *Node) clearPod(ctx context.Context, uid types.UID, statuses []process.S
 	for _, status := range statuses {
 		all.Go(func() {
 			id := status.Spec.ID
-			if status.State == process.Running {
+			if status.State == runtime.Running {
 				n.log.Info("Ending a container whose pod is gone", "id", id)
 				n.endOrphan(ctx, status)
 			}
 			if ctx.Err() != nil {
 				return
 			}
-			if err := n.rt.Remove(ctx, id); err != nil && !errors.Is(err, process.ErrNotFound) {
+			if err := n.rt.Remove(ctx, id); err != nil && !errors.Is(err, runtime.ErrNotFound) {
 				n.log.Warn("Removing a container did not work", "id", id, "err", err)
 			}
 		})
@@ -119,7 +119,7 @@ func (n *Node) clearPod(ctx context.Context, uid types.UID, statuses []process.S
 
 // confirmGone asks the API server itself whether the pod of these containers is finished or gone. The informer's word would do but for a
 // cache that is behind.
-func (n *Node) confirmGone(ctx context.Context, uid types.UID, statuses []process.Status) (bool, error) {
+func (n *Node) confirmGone(ctx context.Context, uid types.UID, statuses []runtime.Status) (bool, error) {
 	id, err := identify(statuses[0].Spec.Labels)
 	if err != nil {
 		return false, err
@@ -135,7 +135,7 @@ func (n *Node) confirmGone(ctx context.Context, uid types.UID, statuses []proces
 }
 
 // endOrphan ends a container by the grace period that its pod had.
-func (n *Node) endOrphan(ctx context.Context, status process.Status) {
+func (n *Node) endOrphan(ctx context.Context, status runtime.Status) {
 	id := status.Spec.ID
 	grace := minimumGrace
 	if labels, err := identify(status.Spec.Labels); err == nil {
@@ -143,7 +143,7 @@ func (n *Node) endOrphan(ctx context.Context, status process.Status) {
 	}
 	sig := syscall.SIGTERM
 	for {
-		if err := n.rt.Signal(id, sig); err != nil && !errors.Is(err, process.ErrNotRunning) {
+		if err := n.rt.Signal(id, sig); err != nil && !errors.Is(err, runtime.ErrNotRunning) {
 			n.log.Warn("Sending a signal did not work", "id", id, "err", err)
 		}
 		timer := n.clock.NewTimer(grace)

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"net"
-	"runtime"
+	goruntime "runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -22,7 +22,7 @@ import (
 	"k8s.io/component-helpers/nodedeclaredfeatures/features/restartallcontainers"
 
 	"github.com/drover-dev/drover/internal/node/machine"
-	process "github.com/drover-dev/drover/internal/node/runtime/host"
+	"github.com/drover-dev/drover/internal/node/runtime"
 )
 
 // annotationLimitations on the node object says in sentences what this machine does not let pods have.
@@ -109,10 +109,10 @@ func (n *Node) object() *corev1.Node {
 		Name: n.cfg.Name,
 		Labels: map[string]string{
 			corev1.LabelHostname:          n.cfg.Name,
-			corev1.LabelOSStable:          runtime.GOOS,
-			corev1.LabelArchStable:        runtime.GOARCH,
-			"beta.kubernetes.io/os":       runtime.GOOS,
-			"beta.kubernetes.io/arch":     runtime.GOARCH,
+			corev1.LabelOSStable:          goruntime.GOOS,
+			corev1.LabelArchStable:        goruntime.GOARCH,
+			"beta.kubernetes.io/os":       goruntime.GOOS,
+			"beta.kubernetes.io/arch":     goruntime.GOARCH,
 			"node.drover.dev/pods-run-as": "processes",
 		},
 		Annotations: map[string]string{},
@@ -127,9 +127,9 @@ func (n *Node) object() *corev1.Node {
 }
 
 // limitations says what this machine does not let pods have.
-func limitations(f process.Features) []string {
+func limitations(f runtime.Features) []string {
 	var notes []string
-	if f.Isolation != process.Full {
+	if f.Isolation != runtime.Full {
 		notes = append(notes, "pods are not isolated from the host and from each other, and have no volumes at their mount paths: "+f.Isolated.Reason)
 	}
 	if f.UserNamespace {
@@ -137,7 +137,7 @@ func limitations(f process.Features) []string {
 	}
 	for _, limit := range []struct {
 		what    string
-		feature process.Feature
+		feature runtime.Feature
 	}{{"limits of CPU", f.CPU}, {"limits of memory", f.Memory}, {"limits of processes", f.PIDs}} {
 		if !limit.feature.Available {
 			notes = append(notes, limit.what+" are not enforced: "+limit.feature.Reason)
@@ -181,8 +181,8 @@ func (n *Node) status(old []corev1.NodeCondition) corev1.NodeStatus {
 			OSImage:                 n.machine.OSImage,
 			ContainerRuntimeVersion: idPrefix + "processes",
 			KubeletVersion:          n.cfg.KubernetesVersion,
-			OperatingSystem:         runtime.GOOS,
-			Architecture:            runtime.GOARCH,
+			OperatingSystem:         goruntime.GOOS,
+			Architecture:            goruntime.GOARCH,
 		},
 		DeclaredFeatures: []string{restartallcontainers.RestartAllContainersOnContainerExits},
 	}

@@ -24,7 +24,7 @@ import (
 	"github.com/drover-dev/drover/internal/node/kubeletapi"
 	"github.com/drover-dev/drover/internal/node/logs"
 	"github.com/drover-dev/drover/internal/node/podlife"
-	process "github.com/drover-dev/drover/internal/node/runtime/host"
+	"github.com/drover-dev/drover/internal/node/runtime"
 )
 
 const (
@@ -209,9 +209,9 @@ func (n *Node) Exec(ctx context.Context, pod *corev1.Pod, container string, comm
 	if err != nil {
 		return err
 	}
-	e := process.Exec{Args: command, Stdin: s.Stdin, Stdout: s.Stdout, Stderr: s.Stderr, TTY: s.TTY}
+	e := runtime.Exec{Args: command, Stdin: s.Stdin, Stdout: s.Stdout, Stderr: s.Stderr, TTY: s.TTY}
 	if s.Resize != nil {
-		sizes := make(chan process.WindowSize)
+		sizes := make(chan runtime.WindowSize)
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		e.Resize = sizes
@@ -233,8 +233,8 @@ func (n *Node) Exec(ctx context.Context, pod *corev1.Pod, container string, comm
 	return err
 }
 
-func windowSize(s remotecommand.TerminalSize) process.WindowSize {
-	return process.WindowSize{Rows: s.Height, Columns: s.Width}
+func windowSize(s remotecommand.TerminalSize) runtime.WindowSize {
+	return runtime.WindowSize{Rows: s.Height, Columns: s.Width}
 }
 
 // orDone passes on what comes from in until that or ctx ends.
@@ -256,7 +256,7 @@ func orDone[T any](ctx context.Context, in <-chan T) func(yield func(T) bool) {
 // probeExec runs the command of a probe or hook.
 func (n *Node) probeExec(ctx context.Context, id string, command []string, out io.Writer) (int, error) {
 	both := &shared{w: out}
-	return n.rt.Exec(ctx, id, process.Exec{Args: command, Stdout: both, Stderr: both})
+	return n.rt.Exec(ctx, id, runtime.Exec{Args: command, Stdout: both, Stderr: both})
 }
 
 // shared is a writer for two streams.
@@ -269,13 +269,6 @@ func (s *shared) Write(p []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.w.Write(p)
-}
-
-// inputs is what a Runtime may offer for a container whose standard input or terminal somebody attaches to.
-type inputs interface {
-	Stdin(id string) (io.WriteCloser, error)
-	CloseStdin(id string) error
-	Resize(id string, size process.WindowSize) error
 }
 
 // Attach connects to the main process of a container: what it says from now on, and its standard input if it has one. It is part of the
@@ -297,7 +290,7 @@ func (n *Node) Attach(ctx context.Context, pod *corev1.Pod, container string, s 
 		return err
 	}
 	defer output.Close()
-	if rt, ok := n.rt.(inputs); ok {
+	if rt, ok := n.rt.(runtime.Attacher); ok {
 		if s.Resize != nil {
 			go func() {
 				for size := range orDone(ctx, s.Resize) {

@@ -16,7 +16,7 @@ import (
 	"github.com/drover-dev/drover/internal/node/logs"
 	"github.com/drover-dev/drover/internal/node/podlife"
 	"github.com/drover-dev/drover/internal/node/probe"
-	process "github.com/drover-dev/drover/internal/node/runtime/host"
+	"github.com/drover-dev/drover/internal/node/runtime"
 )
 
 // Reasons for which a container waits, letter for letter those of kubelet.
@@ -90,7 +90,7 @@ func (w *worker) start(ctx, opCtx context.Context, name string, epoch int32) {
 	w.tellUnenforced(pod, name, plan.Limits)
 	// From here on the end of the pod must not come between a start and the knowledge of it.
 	status, err := w.n.rt.Start(context.WithoutCancel(ctx), plan)
-	if errors.Is(err, process.ErrExists) {
+	if errors.Is(err, runtime.ErrExists) {
 		status, err = w.n.adopt(plan.ID)
 	}
 	if err != nil {
@@ -104,7 +104,7 @@ func (w *worker) start(ctx, opCtx context.Context, name string, epoch int32) {
 }
 
 // tellUnenforced says once for each container which of its limits this machine does not enforce.
-func (w *worker) tellUnenforced(pod *corev1.Pod, name string, limits process.Limits) {
+func (w *worker) tellUnenforced(pod *corev1.Pod, name string, limits runtime.Limits) {
 	notes := w.n.features.Unenforced(limits)
 	key := "unenforced " + name
 	w.mu.Lock()
@@ -118,15 +118,15 @@ func (w *worker) tellUnenforced(pod *corev1.Pod, name string, limits process.Lim
 
 // adopt returns the status of an attempt that the runtime knows already, which happens when this process was killed between its start and
 // everybody's knowledge of it.
-func (n *Node) adopt(id string) (process.Status, error) {
+func (n *Node) adopt(id string) (runtime.Status, error) {
 	if status, ok := n.rt.Status(id); ok {
 		return status, nil
 	}
-	return process.Status{}, fmt.Errorf("container %s exists, but nobody knows it", id)
+	return runtime.Status{}, fmt.Errorf("container %s exists, but nobody knows it", id)
 }
 
 // running notes an attempt that was started, runs its hook and then its probes.
-func (w *worker) running(ctx context.Context, pod *corev1.Pod, spec *corev1.Container, id identity, status process.Status) {
+func (w *worker) running(ctx context.Context, pod *corev1.Pod, spec *corev1.Container, id identity, status runtime.Status) {
 	hook := spec.Lifecycle != nil && spec.Lifecycle.PostStart != nil
 	w.mu.Lock()
 	c := w.containers[spec.Name]
@@ -158,7 +158,7 @@ func (w *worker) forget(ctx context.Context, pod *corev1.Pod, name string, older
 		return
 	}
 	for _, a := range older[1:] {
-		if err := w.n.rt.Remove(ctx, strings.TrimPrefix(a.ID, idPrefix)); err != nil && !errors.Is(err, process.ErrNotFound) {
+		if err := w.n.rt.Remove(ctx, strings.TrimPrefix(a.ID, idPrefix)); err != nil && !errors.Is(err, runtime.ErrNotFound) {
 			w.n.log.Warn("Removing an old container did not work", "pod", podKey(pod), "container", name, "err", err)
 		}
 		if err := logs.RemoveAttempt(logs.Path(logs.PodDir(w.n.logDir, pod), name, a.Number)); err != nil {
@@ -204,13 +204,13 @@ func runs(c *container) bool {
 // startFailed notes a start that did not work. A command that cannot be run is an attempt that has ended; everything else is trouble that
 // may pass.
 func (w *worker) startFailed(pod *corev1.Pod, name string, id identity, args []string, err error) {
-	var start *process.StartError
+	var start *runtime.StartError
 	message := err.Error()
 	if inner := errors.Unwrap(err); inner != nil {
 		message = inner.Error() // without the container's ID, which says nothing to a user
 	}
 	switch {
-	case errors.Is(err, process.ErrCommandNotFound):
+	case errors.Is(err, runtime.ErrCommandNotFound):
 		why := "executable file not found in $PATH"
 		if strings.Contains(args[0], "/") {
 			why = "no such file or directory"
@@ -222,7 +222,7 @@ func (w *worker) startFailed(pod *corev1.Pod, name string, id identity, args []s
 	w.n.events.container(pod, name, corev1.EventTypeWarning, "Failed", "Error: "+message)
 	if !errors.As(err, &start) {
 		backOff := w.n.cfg.RetryBackOff
-		if errors.Is(err, process.ErrUnsupported) || errors.Is(err, process.ErrInvalid) {
+		if errors.Is(err, runtime.ErrUnsupported) || errors.Is(err, runtime.ErrInvalid) {
 			backOff = podlife.BackOff{Base: time.Minute, Max: 5 * time.Minute}
 		}
 		w.noteTrouble(name, id.imageName, &trouble{reasonCreateError, message, backOff})
@@ -333,7 +333,7 @@ func (w *worker) ended(name, id string) {
 	spec := findContainer(&pod.Spec, name)
 	status, ok := w.n.rt.Status(id)
 	var over podlife.Attempt
-	if ok && status.State != process.Running && spec != nil {
+	if ok && status.State != runtime.Running && spec != nil {
 		labels, err := identify(status.Spec.Labels)
 		if err != nil {
 			w.n.log.Error("A container has lost its labels", "pod", podKey(pod), "container", name, "err", err)
@@ -414,7 +414,7 @@ func (n *Node) target(pod *corev1.Pod, c *corev1.Container, id string, startedAt
 }
 
 // attempt turns what the runtime says of a container into an attempt.
-func (n *Node) attempt(pod *corev1.Pod, c *corev1.Container, id identity, status process.Status) podlife.Attempt {
+func (n *Node) attempt(pod *corev1.Pod, c *corev1.Container, id identity, status runtime.Status) podlife.Attempt {
 	a := podlife.Attempt{
 		ID:        idPrefix + status.Spec.ID,
 		Number:    id.attempt,
@@ -425,8 +425,8 @@ func (n *Node) attempt(pod *corev1.Pod, c *corev1.Container, id identity, status
 		Image:     id.imageName,
 	}
 	switch status.State {
-	case process.Running:
-	case process.Exited:
+	case runtime.Running:
+	case runtime.Exited:
 		a.State = podlife.Exited
 		a.ExitCode, a.Signal = int32(status.Exit.Code), int32(status.Exit.Signal)
 		a.FinishedAt = status.Exit.FinishedAt
@@ -439,7 +439,7 @@ func (n *Node) attempt(pod *corev1.Pod, c *corev1.Container, id identity, status
 			a.Reason = podlife.ReasonError
 		}
 		a.Message = n.terminationMessage(pod, c, id, a.ExitCode)
-	case process.Lost:
+	case runtime.Lost:
 		a.State = podlife.Lost
 		a.FinishedAt = n.clock.Now()
 		a.Message = lostMessage(status.Reason)

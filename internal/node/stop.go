@@ -18,7 +18,7 @@ import (
 	"github.com/drover-dev/drover/internal/node/logs"
 	"github.com/drover-dev/drover/internal/node/podlife"
 	"github.com/drover-dev/drover/internal/node/retain"
-	process "github.com/drover-dev/drover/internal/node/runtime/host"
+	"github.com/drover-dev/drover/internal/node/runtime"
 )
 
 const (
@@ -128,7 +128,7 @@ func (w *worker) end(ctx context.Context, e ending) {
 
 func (w *worker) signal(pod *corev1.Pod, id string, sig syscall.Signal) {
 	err := w.n.rt.Signal(id, sig)
-	if err != nil && !errors.Is(err, process.ErrNotFound) && !errors.Is(err, process.ErrNotRunning) {
+	if err != nil && !errors.Is(err, runtime.ErrNotFound) && !errors.Is(err, runtime.ErrNotRunning) {
 		w.n.log.Warn("Sending a signal did not work", "pod", podKey(pod), "id", id, "signal", sig, "err", err)
 	}
 }
@@ -228,7 +228,7 @@ func (w *worker) conclude(ctx context.Context) {
 	}
 	w.mu.Unlock()
 	for _, id := range ids {
-		if err := w.n.rt.Remove(ctx, id); err != nil && !errors.Is(err, process.ErrNotFound) {
+		if err := w.n.rt.Remove(ctx, id); err != nil && !errors.Is(err, runtime.ErrNotFound) {
 			w.n.log.Warn("Removing a container did not work", "pod", podKey(pod), "id", id, "err", err)
 		}
 	}

@@ -27,7 +27,8 @@ import (
 	"github.com/drover-dev/drover/internal/node/image"
 	"github.com/drover-dev/drover/internal/node/memory"
 	"github.com/drover-dev/drover/internal/node/provision"
-	process "github.com/drover-dev/drover/internal/node/runtime/host"
+	"github.com/drover-dev/drover/internal/node/runtime"
+	"github.com/drover-dev/drover/internal/node/runtime/host"
 )
 
 // Config says where the node of a standalone plane keeps things and whom it talks to.
@@ -40,6 +41,8 @@ type Config struct {
 	Runtime string
 	// RegistryMirrors are tried before an image's own registry.
 	RegistryMirrors []string
+	// ResolvConf is the file that names the upstream servers of cluster DNS. "" means that there are none.
+	ResolvConf string
 	// ServiceCIDR is the API server's range of cluster IPs.
 	ServiceCIDR string
 	// MaxLogBytes caps the total size of container logs. 0 means a tenth of the file system, at most 10 GiB.
@@ -64,7 +67,7 @@ type Config struct {
 type Node struct {
 	node    *node.Node
 	claims  *provision.Provisioner
-	runtime *process.Runtime
+	runtime *host.Runtime
 	memory  string // where a tmpfs is mounted; "": nowhere
 	ending  bool   // everything ends with the node
 	log     *slog.Logger
@@ -96,7 +99,7 @@ func New(cfg Config, asNode, asProvisioner *rest.Config, log *slog.Logger) (_ *N
 			err = errors.Join(err, memory.Unmount(inMemory))
 		}
 	}()
-	runtime, err := process.New(process.Config{
+	rt, err := host.New(host.Config{
 		Dir: runtimeIn(cfg.Dir), MemoryDir: inMemory, Places: node.Places(), Hide: cfg.Hide, Log: log,
 	})
 	if err != nil {
@@ -104,7 +107,7 @@ func New(cfg Config, asNode, asProvisioner *rest.Config, log *slog.Logger) (_ *N
 	}
 	defer func() {
 		if err != nil {
-			err = errors.Join(err, runtime.Close())
+			err = errors.Join(err, rt.Close())
 		}
 	}()
 	claims, err := provision.New(provision.Config{Dir: filepath.Join(cfg.Dir, "claims"), Node: cfg.Name, Log: log}, claimsClient)
@@ -118,11 +121,11 @@ func New(cfg Config, asNode, asProvisioner *rest.Config, log *slog.Logger) (_ *N
 	n, err := node.New(node.Config{
 		Name: cfg.Name, Dir: cfg.Dir, IPs: []string{address}, Bind: net.JoinHostPort(cfg.Bind.String(), "0"),
 		APIClients: []string{cfg.Client}, APIServer: cfg.APIServer, Images: cfg.Images, Log: log, FilesDir: filesDir(inMemory),
-	}, client, runtime, serving)
+	}, client, rt, serving)
 	if err != nil {
 		return nil, err
 	}
-	return &Node{node: n, claims: claims, runtime: runtime, memory: inMemory, ending: cfg.Ephemeral, log: log}, nil
+	return &Node{node: n, claims: claims, runtime: rt, memory: inMemory, ending: cfg.Ephemeral, log: log}, nil
 }
 
 // Mounted reports whether a node in dir has something mounted there, be it running or not.
@@ -137,7 +140,7 @@ func Mounted(dir string) (bool, error) {
 // Tidy takes away what a node in dir that was killed has left mounted there, unless containers of it run. None may run there
 // meanwhile.
 func Tidy(dir string) error {
-	alive, err := process.Alive(runtimeIn(dir))
+	alive, err := host.Alive(runtimeIn(dir))
 	if alive || err != nil {
 		return err
 	}
@@ -214,8 +217,8 @@ func (n *Node) endAll() error {
 	var errs []error
 	containers := n.runtime.List()
 	for _, c := range containers {
-		if c.State == process.Running {
-			if err := n.runtime.Signal(c.Spec.ID, syscall.SIGKILL); err != nil && !errors.Is(err, process.ErrNotRunning) && !errors.Is(err, process.ErrNotFound) {
+		if c.State == runtime.Running {
+			if err := n.runtime.Signal(c.Spec.ID, syscall.SIGKILL); err != nil && !errors.Is(err, runtime.ErrNotRunning) && !errors.Is(err, runtime.ErrNotFound) {
 				errs = append(errs, fmt.Errorf("ending container %s: %w", c.Spec.ID, err))
 			}
 		}

@@ -13,12 +13,14 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/drover-dev/drover/internal/node/runtime"
 )
 
-func BenchmarkStartExitFull(b *testing.B) { benchmarkStartExit(b, Full, Limits{}) }
-func BenchmarkStartExitNone(b *testing.B) { benchmarkStartExit(b, None, Limits{}) }
+func BenchmarkStartExitFull(b *testing.B) { benchmarkStartExit(b, runtime.Full, runtime.Limits{}) }
+func BenchmarkStartExitNone(b *testing.B) { benchmarkStartExit(b, runtime.None, runtime.Limits{}) }
 func BenchmarkStartExitFullLimits(b *testing.B) {
-	benchmarkStartExit(b, Full, Limits{CPUMillis: 1000, CPUShares: 100, MemoryBytes: 100 << 20, PIDs: 100})
+	benchmarkStartExit(b, runtime.Full, runtime.Limits{CPUMillis: 1000, CPUShares: 100, MemoryBytes: 100 << 20, PIDs: 100})
 }
 
 // BenchmarkPlain is what the others are to be compared with: the same command without anything around it.
@@ -36,7 +38,7 @@ func BenchmarkPlain(b *testing.B) {
 
 // benchmarkStartExit measures one container after the other, from Start to the end of a command that does nothing, and its
 // removal.
-func benchmarkStartExit(b *testing.B, isolation Isolation, limits Limits) {
+func benchmarkStartExit(b *testing.B, isolation runtime.Isolation, limits runtime.Limits) {
 	b.Helper()
 	dir := b.TempDir()
 	r, err := New(Config{Dir: filepath.Join(dir, "state"), Isolation: isolation})
@@ -47,7 +49,7 @@ func benchmarkStartExit(b *testing.B, isolation Isolation, limits Limits) {
 	var starts, runs, removals []time.Duration
 	before := usedCPU()
 	for i := 0; b.Loop(); i++ {
-		s := Spec{ID: fmt.Sprintf("c%d", i), Args: []string{"/bin/true"}, LogPath: filepath.Join(dir, "log"), Limits: limits}
+		s := runtime.Spec{ID: fmt.Sprintf("c%d", i), Args: []string{"/bin/true"}, LogPath: filepath.Join(dir, "log"), Limits: limits}
 		t := time.Now()
 		if _, err := r.Start(context.Background(), s); err != nil {
 			b.Fatal(err)

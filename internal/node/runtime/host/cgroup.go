@@ -18,6 +18,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/drover-dev/drover/internal/node/runtime"
 )
 
 // Cgroup controllers that are used where the machine offers them.
@@ -204,16 +206,16 @@ func (c *cgroups) adopt(pid int) {
 }
 
 // feature tells whether a controller can be used.
-func (c *cgroups) feature(controller string) Feature {
+func (c *cgroups) feature(controller string) runtime.Feature {
 	if c.parents[controller] != "" {
-		return Feature{Available: true}
+		return runtime.Feature{Available: true}
 	}
-	return Feature{Reason: c.missing[controller]}
+	return runtime.Feature{Reason: c.missing[controller]}
 }
 
 // wanted returns the directories that a container needs for its limits and, if group is true, in order to be killed as a
 // whole, or if accounting is true, for its statistics.
-func (c *cgroups) wanted(id string, l Limits, group, accounting bool) cgroup {
+func (c *cgroups) wanted(id string, l runtime.Limits, group, accounting bool) cgroup {
 	dirs := map[string]string{}
 	use := func(controller string) {
 		switch parent := c.parents[controller]; {
@@ -265,7 +267,7 @@ func (g cgroup) sortedDirs() []string {
 }
 
 // create makes the directories and writes the limits.
-func (g cgroup) create(l Limits) error {
+func (g cgroup) create(l runtime.Limits) error {
 	for _, dir := range g.sortedDirs() {
 		if err := os.Mkdir(dir, 0o755); err != nil && !errors.Is(err, fs.ErrExist) {
 			return fmt.Errorf("making a cgroup: %w", err)
@@ -285,7 +287,7 @@ type limitFile struct {
 }
 
 // limitFiles returns what has to be written where for l, without what the machine has no controller for.
-func (g cgroup) limitFiles(l Limits) (files []limitFile) {
+func (g cgroup) limitFiles(l runtime.Limits) (files []limitFile) {
 	add := func(controller, name, value string, optional bool) {
 		dir := g.Dirs[controller]
 		if g.Version == 2 {

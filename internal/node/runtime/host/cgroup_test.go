@@ -11,10 +11,12 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/drover-dev/drover/internal/node/runtime"
 )
 
 // limited returns a Runtime that can enforce limits, or skips the test.
-func limited(t *testing.T, isolation Isolation) *world {
+func limited(t *testing.T, isolation runtime.Isolation) *world {
 	t.Helper()
 	needsRoot(t)
 	w := newWorld(t, Config{Isolation: isolation, Accounting: true})
@@ -25,20 +27,20 @@ func limited(t *testing.T, isolation Isolation) *world {
 }
 
 func TestMemoryLimit(t *testing.T) {
-	for _, isolation := range []Isolation{Full, None} {
+	for _, isolation := range []runtime.Isolation{runtime.Full, runtime.None} {
 		t.Run(string(isolation), func(t *testing.T) {
 			w := limited(t, isolation)
-			limit := func(s *Spec) { s.Limits.MemoryBytes = 32 << 20 }
+			limit := func(s *runtime.Spec) { s.Limits.MemoryBytes = 32 << 20 }
 			t.Run("a command that goes beyond it is killed and that is told", func(t *testing.T) {
 				s := w.shell("hog", "", limit)
 				s.Args = []string{"tail", "/dev/zero"}
-				if st := w.run(s); st.State != Exited || st.Exit.Code != 137 || st.Exit.Signal != 9 || !st.Exit.OOMKilled {
+				if st := w.run(s); st.State != runtime.Exited || st.Exit.Code != 137 || st.Exit.Signal != 9 || !st.Exit.OOMKilled {
 					t.Errorf("status %+v, exit %+v", st, st.Exit)
 				}
 			})
 			t.Run("so is one whose child goes beyond it", func(t *testing.T) {
 				st := w.run(w.shell("child", "tail /dev/zero; exit $?", limit))
-				if st.State != Exited || st.Exit.Code != 137 || !st.Exit.OOMKilled {
+				if st.State != runtime.Exited || st.Exit.Code != 137 || !st.Exit.OOMKilled {
 					t.Errorf("status %+v, exit %+v", st, st.Exit)
 				}
 			})
@@ -57,10 +59,10 @@ func TestMemoryLimit(t *testing.T) {
 }
 
 func TestProcessLimit(t *testing.T) {
-	for _, isolation := range []Isolation{Full, None} {
+	for _, isolation := range []runtime.Isolation{runtime.Full, runtime.None} {
 		t.Run(string(isolation), func(t *testing.T) {
 			w := limited(t, isolation)
-			st := w.run(w.shell("a", "for i in 1 2 3 4 5 6 7 8 9 10 11 12; do sleep 1000 & done; echo all", func(s *Spec) { s.Limits.PIDs = 8 }))
+			st := w.run(w.shell("a", "for i in 1 2 3 4 5 6 7 8 9 10 11 12; do sleep 1000 & done; echo all", func(s *runtime.Spec) { s.Limits.PIDs = 8 }))
 			out, errOut := w.streams("a")
 			if st.Exit.Code == 0 || strings.Contains(out, "all") || !strings.Contains(strings.ToLower(errOut), "fork") {
 				t.Errorf("exit %+v, output %q, %q", st.Exit, out, errOut)
@@ -70,11 +72,11 @@ func TestProcessLimit(t *testing.T) {
 }
 
 func TestForkBombEnds(t *testing.T) {
-	for _, isolation := range []Isolation{Full, None} {
+	for _, isolation := range []runtime.Isolation{runtime.Full, runtime.None} {
 		t.Run(string(isolation), func(t *testing.T) {
 			w := limited(t, isolation)
-			st := w.run(w.shell("a", "b() { b | b & }; b 2>/dev/null; b 2>/dev/null; sleep 0.2; exit 3", func(s *Spec) { s.Limits.PIDs = 100 }))
-			if st.State != Exited {
+			st := w.run(w.shell("a", "b() { b | b & }; b 2>/dev/null; b 2>/dev/null; sleep 0.2; exit 3", func(s *runtime.Spec) { s.Limits.PIDs = 100 }))
+			if st.State != runtime.Exited {
 				t.Errorf("status %+v", st)
 			}
 		})
@@ -82,8 +84,8 @@ func TestForkBombEnds(t *testing.T) {
 }
 
 func TestCPULimitIsWritten(t *testing.T) {
-	w := limited(t, Full)
-	st := w.start(w.shell("a", "exec sleep 1000", func(s *Spec) { s.Limits = Limits{CPUMillis: 250, CPUShares: 512} }))
+	w := limited(t, runtime.Full)
+	st := w.start(w.shell("a", "exec sleep 1000", func(s *runtime.Spec) { s.Limits = runtime.Limits{CPUMillis: 250, CPUShares: 512} }))
 	g := w.containers["a"].rec.Cgroup
 	want := map[string]string{"cpu.cfs_quota_us": "25000", "cpu.cfs_period_us": "100000", "cpu.shares": "512"}
 	dir := g.Dirs[controllerCPU]
@@ -103,7 +105,7 @@ func TestCPULimitIsWritten(t *testing.T) {
 }
 
 func TestStats(t *testing.T) {
-	w := limited(t, Full)
+	w := limited(t, runtime.Full)
 	w.start(w.shell("a", "i=0; while test $i -lt 100000; do i=$((i+1)); done; x=$(head -c 8000000 /dev/zero | tr '\\0' x); echo ready; sleep 1000"))
 	w.awaitLog("a", "ready")
 	s, err := w.Stats("a")
@@ -121,13 +123,13 @@ func TestCPUWeight(t *testing.T) {
 }
 
 func TestUnenforcedLimitsAreNamed(t *testing.T) {
-	f := Features{CPU: Feature{Available: true}, Memory: Feature{Reason: "no controller"}, PIDs: Feature{Reason: "no permission"}}
-	got := f.Unenforced(Limits{CPUMillis: 1, MemoryBytes: 1, PIDs: 1})
-	want := []string{"the limit of memory is not enforced: no controller", "the limit of processes is not enforced: no permission"}
+	f := runtime.Features{CPU: runtime.Feature{Available: true}, Memory: runtime.Feature{Reason: "no controller"}, PIDs: runtime.Feature{Reason: "no permission"}}
+	got := f.Unenforced(runtime.Limits{CPUMillis: 1, MemoryBytes: 1, PIDs: 1})
+	want := []string{"the memory limit is not enforced: no controller", "the PID limit is not enforced: no permission"}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("sentences (-want +got):\n%s", diff)
 	}
-	if got := f.Unenforced(Limits{}); got != nil {
+	if got := f.Unenforced(runtime.Limits{}); got != nil {
 		t.Errorf("sentences %q without limits", got)
 	}
 }
@@ -139,7 +141,7 @@ func TestLimitFilesOfVersion2(t *testing.T) {
 		writeFile(t, filepath.Join(dir, name), "")
 	}
 	g := cgroup{Version: 2, Dirs: map[string]string{unified: dir}}
-	if err := g.create(Limits{CPUMillis: 1500, CPUShares: 1024, MemoryBytes: 1 << 20, PIDs: 7}); err != nil {
+	if err := g.create(runtime.Limits{CPUMillis: 1500, CPUShares: 1024, MemoryBytes: 1 << 20, PIDs: 7}); err != nil {
 		t.Fatal(err)
 	}
 	want := map[string]string{"cpu.max": "150000 100000", "cpu.weight": "39", "memory.max": "1048576", "memory.oom.group": "1", "pids.max": "7"}
@@ -172,7 +174,7 @@ func TestRealVersion2(t *testing.T) {
 	if top == "" {
 		t.Skip("no cgroup2 is mounted on this machine")
 	}
-	w := newWorld(t, Config{Isolation: None})
+	w := newWorld(t, Config{Isolation: runtime.None})
 	c := &cgroups{parents: map[string]string{}, missing: map[string]string{}}
 	c.useV2(top, w.cgroupParent()+"-v2", true)
 	w.cgroups.leave(false)
@@ -192,7 +194,7 @@ func TestRealVersion2(t *testing.T) {
 	lost := w.start(w.shell("b", "f="+w.dir+"/never; setsid sh -c \"sleep 1000; echo $f\" & echo ready; wait"))
 	w.awaitLog("b", "ready")
 	kill(t, lost.PID)
-	if st := w.await("b"); st.State != Lost {
+	if st := w.await("b"); st.State != runtime.Lost {
 		t.Errorf("status %+v", st)
 	}
 	eventually(t, "the end of all processes", func() bool { return len(processesOf(w.dir+"/never")) == 0 }, func() string { return "" })

@@ -20,24 +20,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-dev/drover/internal/node/runtime"
 	"github.com/drover-dev/drover/internal/node/runtime/host/spawner"
 )
-
-// Exec is a further command for a container.
-type Exec struct {
-	Args []string
-	Env  []string // added to the container's
-	Dir  string   // "": the container's
-
-	Stdin          io.Reader // nil: /dev/null
-	Stdout, Stderr io.Writer // nil: /dev/null; Stderr is not used with TTY
-	TTY            bool
-	// Resize brings the sizes of the terminal, the first one as early as possible. nil: it has none.
-	Resize <-chan WindowSize
-}
-
-// WindowSize is the size of a terminal in characters.
-type WindowSize struct{ Rows, Columns uint16 }
 
 // outputGrace is how long output is still awaited after the end of a command, when processes that it left behind keep its
 // streams open.
@@ -58,7 +43,7 @@ func (e *execution) kill() { e.once.Do(func() { discard(e.conn) }) }
 //
 // Reading from e.Stdin goes on until it ends or fails, or for one more read if the command ends before; callers that care
 // close it then.
-func (r *Runtime) Exec(ctx context.Context, id string, e Exec) (code int, err error) {
+func (r *Runtime) Exec(ctx context.Context, id string, e runtime.Exec) (code int, err error) {
 	code, err = r.exec(ctx, id, e)
 	if err != nil {
 		return 0, fmt.Errorf("executing in container %q: %w", id, err)
@@ -66,16 +51,16 @@ func (r *Runtime) Exec(ctx context.Context, id string, e Exec) (code int, err er
 	return code, nil
 }
 
-func (r *Runtime) exec(ctx context.Context, id string, e Exec) (code int, err error) {
+func (r *Runtime) exec(ctx context.Context, id string, e runtime.Exec) (code int, err error) {
 	c, err := r.lookup(id)
 	if err != nil {
 		return 0, err
 	}
-	if err := errors.Join(e.validate(), ctx.Err()); err != nil {
+	if err := errors.Join(e.Validate(), ctx.Err()); err != nil {
 		return 0, err
 	}
 	if isClosed(c.ended) || isClosed(c.done) {
-		return 0, ErrNotRunning
+		return 0, runtime.ErrNotRunning
 	}
 	s, err := openStreams(e)
 	if err != nil {
@@ -109,14 +94,9 @@ func (r *Runtime) exec(ctx context.Context, id string, e Exec) (code int, err er
 		return 0, ctx.Err()
 	}
 	if isClosed(c.ended) || c.gone() {
-		return 0, ErrNotRunning
+		return 0, runtime.ErrNotRunning
 	}
 	return 0, err
-}
-
-func (e *Exec) validate() error {
-	s := Spec{ID: "x", Args: e.Args, Env: e.Env, Dir: e.Dir}
-	return s.validate()
 }
 
 // gone asks the kernel whether c's init has ended, which this process may not have been told yet.
@@ -144,9 +124,9 @@ func (r *Runtime) register(c *container, x *execution) error {
 	defer r.mu.Unlock()
 	switch {
 	case r.closed:
-		return ErrClosed
-	case c.state != Running:
-		return ErrNotRunning
+		return runtime.ErrClosed
+	case c.state != runtime.Running:
+		return runtime.ErrNotRunning
 	}
 	c.execs[x] = true
 	r.busy.Add(1)
@@ -162,14 +142,14 @@ func (r *Runtime) unregister(c *container, x *execution) {
 
 // execPlan returns what the fork for e has to do. Its descriptors: the socket, c's init, and
 // those of an execStreams.
-func (r *Runtime) execPlan(c *container, e Exec) *plan {
+func (r *Runtime) execPlan(c *container, e runtime.Exec) *plan {
 	p := newPlan()
 	p.image.Header.Flags |= spawner.FlagExec
 	init := spawner.RegFirstFD + 1
 	stdio := [3]int{init + 1, init + 2, init + 3}
 	p.signals()
 	groups := p.joinFiles(c.rec.Cgroup)
-	if c.rec.Isolation == Full {
+	if c.rec.Isolation == runtime.Full {
 		p.setup.Do("entering the container", unix.SYS_SETNS, regValue(init), spawner.N(c.rec.namespaces()))
 	}
 	if e.TTY {
@@ -189,7 +169,7 @@ func (r *Runtime) execPlan(c *container, e Exec) *plan {
 	r.commandSteps(p, &c.rec, groups, stdio, dir)
 	closing := append(groups, init, stdio[0], stdio[1], stdio[2])
 	p.close(closing)
-	p.setArguments(e.Args, e.env(&c.rec.Spec))
+	p.setArguments(e.Args, execEnv(e, &c.rec.Spec))
 	return p
 }
 
@@ -201,8 +181,8 @@ func (p *plan) joinFiles(g cgroup) (join []int) {
 	return join
 }
 
-// env returns the environment of e in a container. Programs on a terminal need to know which it is.
-func (e *Exec) env(container *Spec) []string {
+// execEnv returns the environment of e in a container. Programs on a terminal need to know which it is.
+func execEnv(e runtime.Exec, container *runtime.Spec) []string {
 	env := slices.Concat(container.Env, e.Env)
 	if e.TTY && !slices.ContainsFunc(env, func(v string) bool { return strings.HasPrefix(v, "TERM=") }) {
 		env = append(env, "TERM=xterm")
@@ -232,15 +212,15 @@ func (r *Runtime) launchExec(c *container, p *plan, s *execStreams, socket *os.F
 }
 
 // follow carries streams to and fro until the command has ended, and returns its code.
-func (r *Runtime) follow(x *execution, p *plan, e Exec, c *container, s *execStreams) (int, error) {
+func (r *Runtime) follow(x *execution, p *plan, e runtime.Exec, c *container, s *execStreams) (int, error) {
 	reply, master, err := receiveReply(x.conn)
 	if err != nil {
 		return 0, fmt.Errorf("waiting for the command to start: %w", err)
 	}
 	if reply.Kind == spawner.ReplyFailed {
-		start := p.startError(reply, e.Args, e.env(&c.rec.Spec))
+		start := p.startError(reply, e.Args, execEnv(e, &c.rec.Spec))
 		if errors.Is(start, syscall.ESRCH) {
-			return 0, ErrNotRunning
+			return 0, runtime.ErrNotRunning
 		}
 		return 0, start
 	}
@@ -298,7 +278,7 @@ func (o *output) drain() {
 	}
 }
 
-func openStreams(e Exec) (_ *execStreams, err error) {
+func openStreams(e runtime.Exec) (_ *execStreams, err error) {
 	s := &execStreams{ended: make(chan struct{})}
 	defer func() {
 		if err != nil {
@@ -374,7 +354,7 @@ func (s *execStreams) close() {
 }
 
 // run begins to copy. master is the terminal, or negative.
-func (s *execStreams) run(e Exec, master int) {
+func (s *execStreams) run(e runtime.Exec, master int) {
 	if master >= 0 {
 		_ = unix.SetNonblock(master, true)
 		s.master = os.NewFile(uintptr(master), "terminal")
@@ -414,7 +394,7 @@ func (s *execStreams) run(e Exec, master int) {
 	}
 }
 
-func (s *execStreams) resize(sizes <-chan WindowSize) {
+func (s *execStreams) resize(sizes <-chan runtime.WindowSize) {
 	for {
 		select {
 		case size, ok := <-sizes:

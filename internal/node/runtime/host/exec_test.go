@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/drover-dev/drover/internal/node/runtime"
 )
 
 // lockedBuffer is a buffer that can be looked at while it is written to.
@@ -38,10 +40,10 @@ func (b *lockedBuffer) String() string {
 }
 
 // execute runs a script in a container.
-func (w *world) execute(id, script string, edits ...func(*Exec)) (code int, stdout, stderr string) {
+func (w *world) execute(id, script string, edits ...func(*runtime.Exec)) (code int, stdout, stderr string) {
 	w.t.Helper()
 	var out, errOut lockedBuffer
-	e := Exec{Args: []string{"sh", "-c", script}, Stdout: &out, Stderr: &errOut}
+	e := runtime.Exec{Args: []string{"sh", "-c", script}, Stdout: &out, Stderr: &errOut}
 	for _, edit := range edits {
 		edit(&e)
 	}
@@ -55,7 +57,7 @@ func (w *world) execute(id, script string, edits ...func(*Exec)) (code int, stdo
 func TestExec(t *testing.T) {
 	eachIsolation(t, func(w *world) {
 		t := w.t
-		w.start(w.shell("a", "sleep 1000", func(s *Spec) {
+		w.start(w.shell("a", "sleep 1000", func(s *runtime.Spec) {
 			s.Hostname, s.Dir = "exec-host", "/usr"
 			s.Env = append(s.Env, "FROM=container", "BOTH=container")
 		}))
@@ -65,13 +67,13 @@ func TestExec(t *testing.T) {
 			if code != 42 || out != "out\n" || errOut != "err\n" {
 				t.Errorf("%s: code %d, output %q and %q", when, code, out, errOut)
 			}
-			if _, out, _ = w.execute("a", "pwd; echo $FROM $BOTH $EXEC", func(e *Exec) { e.Env = []string{"BOTH=exec", "EXEC=exec"} }); out != "/usr\ncontainer exec exec\n" {
+			if _, out, _ = w.execute("a", "pwd; echo $FROM $BOTH $EXEC", func(e *runtime.Exec) { e.Env = []string{"BOTH=exec", "EXEC=exec"} }); out != "/usr\ncontainer exec exec\n" {
 				t.Errorf("%s: directory and environment %q", when, out)
 			}
-			if _, out, _ = w.execute("a", "pwd", func(e *Exec) { e.Dir = "/etc" }); out != "/etc\n" {
+			if _, out, _ = w.execute("a", "pwd", func(e *runtime.Exec) { e.Dir = "/etc" }); out != "/etc\n" {
 				t.Errorf("%s: directory %q", when, out)
 			}
-			if w.isolation == Full {
+			if w.isolation == runtime.Full {
 				_, out, _ = w.execute("a", "uname -n; cat /proc/1/comm; ls /proc | grep -c '^[0-9]*$'; for n in mnt pid uts ipc user; do readlink /proc/self/ns/$n; done")
 				_, init, _ := w.execute("a", "for n in mnt pid uts ipc user; do readlink /proc/1/ns/$n; done")
 				if !strings.HasPrefix(out, "exec-host\ndrover-init\n") || !strings.HasSuffix(out, init) {
@@ -82,7 +84,7 @@ func TestExec(t *testing.T) {
 		check(t, "at first")
 		w.restart()
 		check(t, "after a restart")
-		if st, _ := w.Status("a"); st.State != Running {
+		if st, _ := w.Status("a"); st.State != runtime.Running {
 			t.Errorf("status %+v", st)
 		}
 	})
@@ -105,7 +107,7 @@ func TestExecEnds(t *testing.T) {
 				cancel()
 			}()
 			script := fmt.Sprintf("trap '' TERM; f=%s/never; (sleep 1000; echo $f) & echo ready; sleep 1001", w.dir)
-			if _, err := w.Exec(ctx, "a", Exec{Args: []string{"sh", "-c", script}, Stdout: &out}); !errors.Is(err, context.Canceled) {
+			if _, err := w.Exec(ctx, "a", runtime.Exec{Args: []string{"sh", "-c", script}, Stdout: &out}); !errors.Is(err, context.Canceled) {
 				t.Errorf("error %v", err)
 			}
 			eventually(t, "the end of its processes", func() bool { return len(processesOf(w.dir+"/never")) == 0 },
@@ -125,12 +127,12 @@ func TestExecEnds(t *testing.T) {
 				eventually(t, "the command", func() bool { return strings.Contains(out.String(), "ready") }, out.String)
 				_ = w.Signal("b", unix.SIGKILL)
 			}()
-			code, err := w.Exec(context.Background(), "b", Exec{Args: []string{"sh", "-c", "echo ready; sleep 1000"}, Env: []string{"X=1"}, Stdout: &out})
-			if err == nil && code != 137 || err != nil && !errors.Is(err, ErrNotRunning) {
+			code, err := w.Exec(context.Background(), "b", runtime.Exec{Args: []string{"sh", "-c", "echo ready; sleep 1000"}, Env: []string{"X=1"}, Stdout: &out})
+			if err == nil && code != 137 || err != nil && !errors.Is(err, runtime.ErrNotRunning) {
 				t.Errorf("code %d, error %v", code, err)
 			}
 			w.await("b")
-			if _, err := w.Exec(context.Background(), "b", Exec{Args: []string{"true"}}); !errors.Is(err, ErrNotRunning) {
+			if _, err := w.Exec(context.Background(), "b", runtime.Exec{Args: []string{"true"}}); !errors.Is(err, runtime.ErrNotRunning) {
 				t.Errorf("in an ended container: %v, want ErrNotRunning", err)
 			}
 		})
@@ -139,7 +141,7 @@ func TestExecEnds(t *testing.T) {
 			for i := range 30 {
 				id, file := fmt.Sprintf("told-%d", i), fmt.Sprintf("%s/told-%d", w.dir, i)
 				w.start(w.shell(id, "until test -e "+file+"; do :; done"))
-				code, err := w.Exec(context.Background(), id, Exec{Args: []string{"touch", file}})
+				code, err := w.Exec(context.Background(), id, runtime.Exec{Args: []string{"touch", file}})
 				if err != nil || code != 0 && code != 137 { // it may be killed before it has ended
 					t.Fatalf("try %d: code %d, error %v", i, code, err)
 				}
@@ -147,15 +149,15 @@ func TestExecEnds(t *testing.T) {
 			}
 		})
 		t.Run("before it begins if there is no such command", func(t *testing.T) {
-			_, err := w.Exec(context.Background(), "a", Exec{Args: []string{"no-such-command"}})
-			var start *StartError
-			if !errors.Is(err, ErrCommandNotFound) || !errors.As(err, &start) || start.ExitCode() != 127 {
+			_, err := w.Exec(context.Background(), "a", runtime.Exec{Args: []string{"no-such-command"}})
+			var start *runtime.StartError
+			if !errors.Is(err, runtime.ErrCommandNotFound) || !errors.As(err, &start) || start.ExitCode() != 127 {
 				t.Errorf("error %v", err)
 			}
-			if _, err = w.Exec(context.Background(), "a", Exec{Args: []string{"/etc/passwd"}}); !errors.Is(err, ErrCommandNotExecutable) {
+			if _, err = w.Exec(context.Background(), "a", runtime.Exec{Args: []string{"/etc/passwd"}}); !errors.Is(err, runtime.ErrCommandNotExecutable) {
 				t.Errorf("error %v", err)
 			}
-			if _, err = w.Exec(context.Background(), "a", Exec{}); !errors.Is(err, ErrInvalid) {
+			if _, err = w.Exec(context.Background(), "a", runtime.Exec{}); !errors.Is(err, runtime.ErrInvalid) {
 				t.Errorf("error %v", err)
 			}
 		})
@@ -163,7 +165,7 @@ func TestExecEnds(t *testing.T) {
 			var out lockedBuffer
 			done := make(chan error)
 			go func() {
-				_, err := w.Exec(context.Background(), "a", Exec{Args: []string{"sh", "-c", "echo ready; sleep 1000; : " + w.dir + "/exec"}, Stdout: &out})
+				_, err := w.Exec(context.Background(), "a", runtime.Exec{Args: []string{"sh", "-c", "echo ready; sleep 1000; : " + w.dir + "/exec"}, Stdout: &out})
 				done <- err
 			}()
 			eventually(t, "the command", func() bool { return strings.Contains(out.String(), "ready") }, out.String)
@@ -182,18 +184,18 @@ func TestExecStreams(t *testing.T) {
 		t := w.t
 		w.start(w.shell("a", "sleep 1000"))
 		big := strings.Repeat("0123456789abcdef", 1<<16)
-		code, out, _ := w.execute("a", "cat", func(e *Exec) { e.Stdin = strings.NewReader(big) })
+		code, out, _ := w.execute("a", "cat", func(e *runtime.Exec) { e.Stdin = strings.NewReader(big) })
 		if code != 0 || out != big {
 			t.Errorf("code %d, %d bytes of output for %d of input", code, len(out), len(big))
 		}
 		if _, out, _ = w.execute("a", "cat; ls -l /proc/self/fd | grep -v /proc | wc -l"); out != "4\n" { // the first line of ls, and three
 			t.Errorf("without input, descriptors: %q", out)
 		}
-		if code, _, _ = w.execute("a", "echo x; echo y >&2", func(e *Exec) { e.Stdout, e.Stderr = nil, nil }); code != 0 {
+		if code, _, _ = w.execute("a", "echo x; echo y >&2", func(e *runtime.Exec) { e.Stdout, e.Stderr = nil, nil }); code != 0 {
 			t.Errorf("without output: code %d", code)
 		}
 		// A command that does not read its input.
-		if code, _, _ = w.execute("a", "exit 5", func(e *Exec) { e.Stdin = strings.NewReader(big) }); code != 5 {
+		if code, _, _ = w.execute("a", "exit 5", func(e *runtime.Exec) { e.Stdin = strings.NewReader(big) }); code != 5 {
 			t.Errorf("code %d", code)
 		}
 	})
@@ -203,14 +205,14 @@ func TestExecOnATerminal(t *testing.T) {
 	eachIsolation(t, func(w *world) {
 		t := w.t
 		w.start(w.shell("a", "sleep 1000"))
-		sizes := make(chan WindowSize, 1)
-		sizes <- WindowSize{Rows: 33, Columns: 77}
+		sizes := make(chan runtime.WindowSize, 1)
+		sizes <- runtime.WindowSize{Rows: 33, Columns: 77}
 		input, typed := io.Pipe()
 		defer typed.Close()
 		var out lockedBuffer
 		done := make(chan error)
 		go func() {
-			code, err := w.Exec(context.Background(), "a", Exec{
+			code, err := w.Exec(context.Background(), "a", runtime.Exec{
 				Args: []string{"sh", "-c", "test -t 0 && test -t 1 && test -t 2 && tty; echo a $TERM; read line; echo got $line; " +
 					"sized() { until [ \"$(stty size)\" = \"$1\" ]; do sleep 0.01; done; echo size $1; }; sized '33 77'; read line; sized '44 88'; exit 9"},
 				TTY: true, Stdin: input, Stdout: &out, Resize: sizes,
@@ -230,7 +232,7 @@ func TestExecOnATerminal(t *testing.T) {
 		fmt.Fprintln(typed, "hello")
 		await("got hello")
 		await("size 33 77")
-		sizes <- WindowSize{Rows: 44, Columns: 88}
+		sizes <- runtime.WindowSize{Rows: 44, Columns: 88}
 		fmt.Fprintln(typed, "again")
 		await("size 44 88")
 		if err := <-done; err != nil {
@@ -283,9 +285,9 @@ func TestExecRunsAsTheContainersUser(t *testing.T) {
 	needsRoot(t)
 	eachIsolation(t, func(w *world) {
 		t := w.t
-		w.start(w.shell("a", "sleep 1000", func(s *Spec) {
+		w.start(w.shell("a", "sleep 1000", func(s *runtime.Spec) {
 			s.UID, s.GID, s.Groups, s.NoNewPrivs = ptr(int64(1234)), ptr(int64(2345)), []int64{3456}, true
-			s.Limits = Limits{PIDs: 50}
+			s.Limits = runtime.Limits{PIDs: 50}
 		}))
 		_, out, _ := w.execute("a", "id -u; id -g; id -G; grep -E 'NoNewPrivs|CapBnd' /proc/self/status; echo x > /dev/stdout")
 		if out != "1234\n2345\n2345 3456\nCapBnd:\t00000000a80425fb\nNoNewPrivs:\t1\nx\n" {
@@ -305,7 +307,7 @@ func TestExecRunsAsTheContainersUser(t *testing.T) {
 func TestStandardInputOfAContainer(t *testing.T) {
 	eachIsolation(t, func(w *world) {
 		t := w.t
-		w.start(w.shell("a", "while read line; do echo got $line; done; echo end; exit 4", func(s *Spec) { s.Stdin = true }))
+		w.start(w.shell("a", "while read line; do echo got $line; done; echo end; exit 4", func(s *runtime.Spec) { s.Stdin = true }))
 		for _, line := range []string{"one", "two"} {
 			in, err := w.Stdin("a")
 			if err != nil {
@@ -324,14 +326,14 @@ func TestStandardInputOfAContainer(t *testing.T) {
 		if st := w.await("a"); st.Exit == nil || st.Exit.Code != 4 {
 			t.Errorf("status %+v", st)
 		}
-		if _, err := w.Stdin("a"); !errors.Is(err, ErrNotRunning) {
+		if _, err := w.Stdin("a"); !errors.Is(err, runtime.ErrNotRunning) {
 			t.Errorf("after the end: %v", err)
 		}
 		w.run(w.shell("none", "cat; echo end"))
 		if out, _ := w.streams("none"); out != "end\n" {
 			t.Errorf("without standard input: %q", out)
 		}
-		if _, err := w.Stdin("none"); !errors.Is(err, ErrUnsupported) {
+		if _, err := w.Stdin("none"); !errors.Is(err, runtime.ErrUnsupported) {
 			t.Errorf("without standard input: %v", err)
 		}
 	})
@@ -341,9 +343,9 @@ func TestContainerOnATerminal(t *testing.T) {
 	eachIsolation(t, func(w *world) {
 		t := w.t
 		w.start(w.shell("a", "test -t 0 && test -t 1 && test -t 2 && echo terminal; read line; "+
-			"until [ \"$(stty size)\" = '33 77' ]; do sleep 0.01; done; stty size; cat; exit 4", func(s *Spec) { s.Stdin, s.TTY = true, true }))
+			"until [ \"$(stty size)\" = '33 77' ]; do sleep 0.01; done; stty size; cat; exit 4", func(s *runtime.Spec) { s.Stdin, s.TTY = true, true }))
 		w.awaitLog("a", "terminal")
-		if err := w.Resize("a", WindowSize{Rows: 33, Columns: 77}); err != nil {
+		if err := w.Resize("a", runtime.WindowSize{Rows: 33, Columns: 77}); err != nil {
 			t.Fatal(err)
 		}
 		in, err := w.Stdin("a")
@@ -370,7 +372,7 @@ func TestContainerOnATerminal(t *testing.T) {
 func TestTerminalWithoutInput(t *testing.T) {
 	eachIsolation(t, func(w *world) {
 		t := w.t
-		w.start(w.shell("a", "test -t 1 && echo terminal; exit 3", func(s *Spec) { s.TTY = true }))
+		w.start(w.shell("a", "test -t 1 && echo terminal; exit 3", func(s *runtime.Spec) { s.TTY = true }))
 		if st := w.await("a"); st.Exit.Code != 3 {
 			t.Errorf("exit %+v", st.Exit)
 		}
@@ -386,7 +388,7 @@ func TestExecIsKilledWhenItsClientCrashes(t *testing.T) {
 		var out lockedBuffer
 		done := make(chan struct{})
 		go func() {
-			_, _ = w.Exec(context.Background(), "a", Exec{Args: []string{"sh", "-c", "echo ready; sleep 1000; : " + w.dir + "/exec"}, Stdout: &out})
+			_, _ = w.Exec(context.Background(), "a", runtime.Exec{Args: []string{"sh", "-c", "echo ready; sleep 1000; : " + w.dir + "/exec"}, Stdout: &out})
 			close(done)
 		}()
 		eventually(t, "the command", func() bool { return strings.Contains(out.String(), "ready") }, out.String)
@@ -402,9 +404,9 @@ func TestExecIsKilledWhenItsClientCrashes(t *testing.T) {
 
 func TestExecErrorsAreOfTheContainer(t *testing.T) {
 	needsFull(t)
-	w := newWorld(t, Config{Isolation: Full})
+	w := newWorld(t, Config{Isolation: runtime.Full})
 	w.start(w.shell("a", "sleep 1000"))
-	if _, err := w.Exec(context.Background(), "a", Exec{Args: []string{"true"}, Dir: "/no/such/directory"}); !errors.Is(err, os.ErrNotExist) {
+	if _, err := w.Exec(context.Background(), "a", runtime.Exec{Args: []string{"true"}, Dir: "/no/such/directory"}); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("error %v", err)
 	}
 }

@@ -14,54 +14,23 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-dev/drover/internal/node/runtime"
 	"github.com/drover-dev/drover/internal/node/runtime/host/spawner"
 )
 
-// Feature is something that a machine allows or not.
-type Feature struct {
-	Available bool
-	Reason    string // why not
-}
-
-// Features is what this machine, and this user, allow.
-type Features struct {
-	// Isolation is what containers get: Full or None.
-	Isolation Isolation
-	// Isolated tells whether Full can be had, whatever was asked for.
-	Isolated Feature
-	// UserNamespace tells that isolation takes a user namespace: then a container has one user and one group only.
-	UserNamespace bool
-	// CgroupVersion is 1, 2 or, for none, 0.
-	CgroupVersion     int
-	CPU, Memory, PIDs Feature // limits
-}
-
-// Unenforced returns a sentence for each of the limits in l that this machine does not enforce.
-func (f Features) Unenforced(l Limits) (sentences []string) {
-	add := func(set bool, what string, feature Feature) {
-		if set && !feature.Available {
-			sentences = append(sentences, fmt.Sprintf("the %s is not enforced: %s", what, feature.Reason))
-		}
-	}
-	add(l.CPUMillis > 0 || l.CPUShares > 0, "limit or share of CPU", f.CPU)
-	add(l.MemoryBytes > 0, "limit of memory", f.Memory)
-	add(l.PIDs > 0, "limit of processes", f.PIDs)
-	return sentences
-}
-
 // Features returns what containers can have here.
-func (r *Runtime) Features() Features { return r.features }
+func (r *Runtime) Features() runtime.Features { return r.features }
 
 // detect finds out what is possible, by trying.
 func (r *Runtime) detect() error {
-	r.isolation = None
-	r.features = Features{
+	r.isolation = runtime.None
+	r.features = runtime.Features{
 		CgroupVersion: r.cgroups.version,
 		CPU:           r.cgroups.feature(controllerCPU),
 		Memory:        r.cgroups.feature(controllerMemory),
 		PIDs:          r.cgroups.feature(controllerPIDs),
 	}
-	if r.cfg.Isolation == None {
+	if r.cfg.Isolation == runtime.None {
 		r.features.Isolated.Reason = "isolation is turned off"
 	} else if err := r.detectIsolation(); err != nil {
 		return err
@@ -78,7 +47,7 @@ func (r *Runtime) detectIsolation() error {
 		}
 		err := r.tryIsolation(user)
 		if err == nil {
-			r.isolation, r.userNamespace = Full, user
+			r.isolation, r.userNamespace = runtime.Full, user
 			r.features.Isolated.Available = true
 			return r.detectPlaces()
 		}
@@ -93,7 +62,7 @@ func (r *Runtime) detectIsolation() error {
 	}
 	reason := strings.Join(reasons, "; ")
 	r.features.Isolated.Reason = reason
-	if r.cfg.Isolation == Full {
+	if r.cfg.Isolation == runtime.Full {
 		return unsupportedf("isolating containers: %s", reason)
 	}
 	r.log.Warn("Containers will not be isolated", "reason", reason)
@@ -105,7 +74,7 @@ func (r *Runtime) detectPlaces() error {
 	if r.places == "" || r.userNamespace {
 		return nil
 	}
-	err := r.tryWorld(false, Mount{Source: filepath.Join(r.dir, emptyDir), Target: r.cfg.Places[0]})
+	err := r.tryWorld(false, runtime.Mount{Source: filepath.Join(r.dir, emptyDir), Target: r.cfg.Places[0]})
 	if err != nil && !isRefusal(err) {
 		return fmt.Errorf("finding out about layers: %w", err)
 	}
@@ -118,7 +87,7 @@ func (r *Runtime) detectPlaces() error {
 
 // isRefusal tells an answer of the kernel from a failure to ask.
 func isRefusal(err error) bool {
-	var start *StartError
+	var start *runtime.StartError
 	var errno syscall.Errno
 	return errors.As(err, &start) || errors.As(err, &errno)
 }
@@ -151,9 +120,9 @@ func (r *Runtime) forgetLayers() {
 }
 
 // tryWorld tries it again, as a start does, while others mount and unmount: their doing is no answer.
-func (r *Runtime) tryWorld(user bool, mounts ...Mount) error {
+func (r *Runtime) tryWorld(user bool, mounts ...runtime.Mount) error {
 	for attempt := 1; ; attempt++ {
-		c := r.newContainer(record{Spec: Spec{ID: probeID, Args: []string{"true"}, Mounts: mounts}, Isolation: Full, UserNamespace: user})
+		c := r.newContainer(record{Spec: runtime.Spec{ID: probeID, Args: []string{"true"}, Mounts: mounts}, Isolation: runtime.Full, UserNamespace: user})
 		p := newPlan()
 		if err := r.isolate(p, c); err != nil {
 			return err

@@ -19,6 +19,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/drover-dev/drover/internal/node/runtime"
 )
 
 // helperEnv makes the test binary do something else than run tests; see TestMain.
@@ -43,16 +45,16 @@ const leakEnv = "DROVER_TEST_LEAK"
 const patience = 60 * time.Second
 
 // isolations returns the kinds of isolation that a test should cover: all that can be had here.
-func isolations(t *testing.T) []Isolation {
+func isolations(t *testing.T) []runtime.Isolation {
 	t.Helper()
 	if fullIsPossible() {
-		return []Isolation{Full, None}
+		return []runtime.Isolation{runtime.Full, runtime.None}
 	}
 	if os.Geteuid() == 0 {
 		t.Error("isolation is not possible as root")
 	}
 	t.Log("isolation is not possible for this user")
-	return []Isolation{None}
+	return []runtime.Isolation{runtime.None}
 }
 
 var fullIsPossible = sync.OnceValue(func() bool {
@@ -188,8 +190,8 @@ func (w *world) restart() {
 const testPath = "PATH=/usr/local/bin:/usr/bin:/bin"
 
 // shell returns the Spec of a container that runs a script.
-func (w *world) shell(id, script string, edits ...func(*Spec)) Spec {
-	s := Spec{ID: id, Args: []string{"sh", "-c", script}, Env: []string{testPath}, LogPath: w.log(id)}
+func (w *world) shell(id, script string, edits ...func(*runtime.Spec)) runtime.Spec {
+	s := runtime.Spec{ID: id, Args: []string{"sh", "-c", script}, Env: []string{testPath}, LogPath: w.log(id)}
 	for _, edit := range edits {
 		edit(&s)
 	}
@@ -198,7 +200,7 @@ func (w *world) shell(id, script string, edits ...func(*Spec)) Spec {
 
 func (w *world) log(id string) string { return filepath.Join(w.dir, "logs", id+".log") }
 
-func (w *world) start(s Spec) Status {
+func (w *world) start(s runtime.Spec) runtime.Status {
 	w.t.Helper()
 	st, err := w.Start(context.Background(), s)
 	if err != nil {
@@ -208,7 +210,7 @@ func (w *world) start(s Spec) Status {
 }
 
 // await waits for a container's end.
-func (w *world) await(id string) Status {
+func (w *world) await(id string) runtime.Status {
 	w.t.Helper()
 	select {
 	case <-w.Done(id):
@@ -223,18 +225,18 @@ func (w *world) await(id string) Status {
 }
 
 // run starts a container and waits for its end.
-func (w *world) run(s Spec) Status {
+func (w *world) run(s runtime.Spec) runtime.Status {
 	w.t.Helper()
 	w.start(s)
 	return w.await(s.ID)
 }
 
 // output runs a script that must succeed and returns its standard output.
-func (w *world) output(id, script string, edits ...func(*Spec)) string {
+func (w *world) output(id, script string, edits ...func(*runtime.Spec)) string {
 	w.t.Helper()
 	st := w.run(w.shell(id, script, edits...))
 	out, errOut := w.streams(id)
-	if st.State != Exited || st.Exit.Code != 0 {
+	if st.State != runtime.Exited || st.Exit.Code != 0 {
 		w.t.Fatalf("container %q: %s %+v, standard output:\n%s\nstandard error:\n%s", id, st.State, st.Exit, out, errOut)
 	}
 	return out

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-dev/drover/internal/node/runtime"
 	"github.com/drover-dev/drover/internal/node/runtime/host/spawner"
 )
 
@@ -116,7 +117,7 @@ func (r *Runtime) isolate(p *plan, c *container) error {
 }
 
 // mapIDs makes this user the one that the container wants. A user namespace of an ordinary user can hold no other.
-func (r *Runtime) mapIDs(p *plan, s *Spec) {
+func (r *Runtime) mapIDs(p *plan, s *runtime.Spec) {
 	uid, gid := int64(r.uid), int64(r.gid)
 	if s.UID != nil {
 		uid = *s.UID
@@ -178,13 +179,13 @@ func (p *plan) mount(what, fsType, target string, flags uintptr, options string)
 }
 
 // mountProc adds /proc. What in it changes the machine is read-only, except for a container that may do everything anyway.
-func (p *plan) mountProc(s *Spec, host int) {
+func (p *plan) mountProc(s *runtime.Spec, host int) {
 	if s.HostPID {
 		p.move("/proc", host, "/proc")
 	} else {
 		p.mount("/proc", "proc", "/proc", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, "")
 	}
-	if s.capabilities()&capabilitySet("SYS_ADMIN") != 0 {
+	if s.CapabilityMask()&(1<<unix.CAP_SYS_ADMIN) != 0 {
 		return
 	}
 	for _, path := range []string{"/proc/sys", "/proc/sysrq-trigger"} {
@@ -215,7 +216,7 @@ func (p *plan) cloneDevices(userNamespace bool) (regs []int) {
 	return regs
 }
 
-func (p *plan) mountDev(s *Spec, nodes []int, shm int, userNamespace bool) {
+func (p *plan) mountDev(s *runtime.Spec, nodes []int, shm int, userNamespace bool) {
 	const step = "filling /dev"
 	p.mount("/dev", "tmpfs", "/dev", unix.MS_NOSUID|unix.MS_NOEXEC, "mode=755,size=65536k")
 	for i, d := range devices {
@@ -254,14 +255,14 @@ var devLinks = []struct{ name, to string }{
 
 // target is one of a Spec's mounts on its way from the host to its place.
 type target struct {
-	mount Mount
+	mount runtime.Mount
 	reg   int
 	isDir bool
 }
 
 // cloneMounts takes hold of the sources of mounts and returns them in the order in which they have to be mounted: what lies
 // in another one comes after it.
-func (p *plan) cloneMounts(mounts []Mount) (targets []target, err error) {
+func (p *plan) cloneMounts(mounts []runtime.Mount) (targets []target, err error) {
 	for _, m := range mounts {
 		m.Target = filepath.Clean(m.Target)
 		isDir, err := stat(m.Source)
@@ -306,7 +307,7 @@ func (p *plan) cloneHidden(paths []string, empty string) (list []hiding) {
 }
 
 // hiddenFor returns the directories to hide, by their names in the container.
-func (r *Runtime) hiddenFor(s *Spec) (paths []string) {
+func (r *Runtime) hiddenFor(s *runtime.Spec) (paths []string) {
 	for _, h := range r.hidden {
 		if s.Root == "" {
 			paths = append(paths, h)
@@ -319,7 +320,7 @@ func (r *Runtime) hiddenFor(s *Spec) (paths []string) {
 	return paths
 }
 
-func (p *plan) names(s *Spec) {
+func (p *plan) names(s *runtime.Spec) {
 	if s.Hostname != "" {
 		p.setup.Do("setting the host name", unix.SYS_SETHOSTNAME, p.str(s.Hostname), num(len(s.Hostname)))
 	}

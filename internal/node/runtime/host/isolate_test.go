@@ -21,13 +21,14 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-dev/drover/internal/node/memory"
+	"github.com/drover-dev/drover/internal/node/runtime"
 )
 
 // isolated returns a Runtime with full isolation, or skips the test.
 func isolated(t *testing.T) *world {
 	t.Helper()
 	needsFull(t)
-	return newWorld(t, Config{Isolation: Full})
+	return newWorld(t, Config{Isolation: runtime.Full})
 }
 
 func TestNamespaces(t *testing.T) {
@@ -41,16 +42,16 @@ func TestNamespaces(t *testing.T) {
 			t.Errorf("the %s namespace is the host's", kind)
 		}
 	}
-	for kind, edit := range map[string]func(*Spec){
-		"pid": func(s *Spec) { s.HostPID = true },
-		"ipc": func(s *Spec) { s.HostIPC = true },
+	for kind, edit := range map[string]func(*runtime.Spec){
+		"pid": func(s *runtime.Spec) { s.HostPID = true },
+		"ipc": func(s *runtime.Spec) { s.HostIPC = true },
 	} {
 		host, _ := os.Readlink("/proc/self/ns/" + kind)
 		if got := w.output("host-"+kind, "readlink /proc/self/ns/"+kind, edit); strings.TrimSpace(got) != host {
 			t.Errorf("the %s namespace is %q, not the host's %q", kind, got, host)
 		}
 	}
-	if got := w.output("name", "uname -n; cat /proc/sys/kernel/domainname", func(s *Spec) { s.Hostname, s.Domainname = "web-0", "example.org" }); got != "web-0\nexample.org\n" {
+	if got := w.output("name", "uname -n; cat /proc/sys/kernel/domainname", func(s *runtime.Spec) { s.Hostname, s.Domainname = "web-0", "example.org" }); got != "web-0\nexample.org\n" {
 		t.Errorf("names %q", got)
 	}
 	host, err := os.Hostname()
@@ -68,7 +69,7 @@ func TestProcShowsTheContainerOnly(t *testing.T) {
 	if got := w.output("a", "ls /proc > /dev/shm/list; grep -c '^[0-9]*$' /dev/shm/list; cat /proc/1/comm; echo $$"); got != "3\ndrover-init\n2\n" {
 		t.Errorf("processes: %q, want init, sh and ls", got)
 	}
-	if got := w.output("host", "test -d /proc/"+fmt.Sprint(os.Getpid())+" && echo seen", func(s *Spec) { s.HostPID = true }); got != "seen\n" {
+	if got := w.output("host", "test -d /proc/"+fmt.Sprint(os.Getpid())+" && echo seen", func(s *runtime.Spec) { s.HostPID = true }); got != "seen\n" {
 		t.Errorf("with the host's PID namespace: %q", got)
 	}
 }
@@ -82,9 +83,9 @@ func TestTheFirstProcessIsTheCommand(t *testing.T) {
 				needsRoot(t)
 			}
 			id := "first-" + strings.Fields(name)[0]
-			w.start(w.shell(id, "sleep 1000", func(s *Spec) { s.UID, s.Env = user, append(s.Env, "GREETING=hello") }))
+			w.start(w.shell(id, "sleep 1000", func(s *runtime.Spec) { s.UID, s.Env = user, append(s.Env, "GREETING=hello") }))
 			var out, errOut lockedBuffer
-			code, err := w.Exec(context.Background(), id, Exec{Args: []string{"sh", "-c", "tr '\\0' '\\n' < /proc/1/environ | grep GREETING > /proc/1/fd/1"}, Stdout: &out, Stderr: &errOut})
+			code, err := w.Exec(context.Background(), id, runtime.Exec{Args: []string{"sh", "-c", "tr '\\0' '\\n' < /proc/1/environ | grep GREETING > /proc/1/fd/1"}, Stdout: &out, Stderr: &errOut})
 			if err != nil || code != 0 {
 				t.Fatalf("code %d, %v: %s", code, err, errOut.String())
 			}
@@ -95,7 +96,7 @@ func TestTheFirstProcessIsTheCommand(t *testing.T) {
 
 func TestHostPIDLeavesNothing(t *testing.T) {
 	w := isolated(t)
-	st := w.run(w.shell("a", fmt.Sprintf("f=%s/never; (setsid sh -c \"sleep 1000; echo $f\" &); exit 3", w.dir), func(s *Spec) { s.HostPID = true }))
+	st := w.run(w.shell("a", fmt.Sprintf("f=%s/never; (setsid sh -c \"sleep 1000; echo $f\" &); exit 3", w.dir), func(s *runtime.Spec) { s.HostPID = true }))
 	if st.Exit == nil || st.Exit.Code != 3 {
 		t.Errorf("status %+v", st)
 	}
@@ -161,7 +162,7 @@ func TestOwnDirectoriesAreHidden(t *testing.T) {
 	}
 	key := filepath.Join(secret, "key")
 	writeFile(t, key, "key")
-	w := newWorld(t, Config{Isolation: Full, ScratchDir: scratch, Hide: []string{secret, filepath.Join(dir, "missing")}})
+	w := newWorld(t, Config{Isolation: runtime.Full, ScratchDir: scratch, Hide: []string{secret, filepath.Join(dir, "missing")}})
 	script := fmt.Sprintf("ls -A %s %s/* %s; (echo x > %s/x) 2>/dev/null && echo written; true", w.cfg.Dir, scratch, secret, w.cfg.Dir)
 	got := w.output("a", script)
 	for _, bad := range []string{"record", "lock", "upper", "key", "written"} {
@@ -170,7 +171,7 @@ func TestOwnDirectoriesAreHidden(t *testing.T) {
 		}
 	}
 	// A mount of something hidden is visible at its place.
-	if got := w.output("b", "cat /data/key", func(s *Spec) { s.Mounts = []Mount{{Source: secret, Target: "/data", ReadOnly: true}} }); got != "key" {
+	if got := w.output("b", "cat /data/key", func(s *runtime.Spec) { s.Mounts = []runtime.Mount{{Source: secret, Target: "/data", ReadOnly: true}} }); got != "key" {
 		t.Errorf("the mounted file holds %q", got)
 	}
 	if err := w.Remove(context.Background(), "a"); err != nil {
@@ -189,48 +190,48 @@ func TestMounts(t *testing.T) {
 		t.Fatal(err)
 	}
 	writeFile(t, filepath.Join(dir, "file"), "file\n")
-	mounts := func(list ...Mount) func(*Spec) { return func(s *Spec) { s.Mounts = list } }
+	mounts := func(list ...runtime.Mount) func(*runtime.Spec) { return func(s *runtime.Spec) { s.Mounts = list } }
 
 	t.Run("a directory is shared with the host", func(t *testing.T) {
-		w.output("rw", "cat /data/file && echo new > /data/new", mounts(Mount{Source: dir, Target: "/data"}))
+		w.output("rw", "cat /data/file && echo new > /data/new", mounts(runtime.Mount{Source: dir, Target: "/data"}))
 		if got := readFile(t, filepath.Join(dir, "new")); got != "new\n" {
 			t.Errorf("the host sees %q", got)
 		}
 	})
 	t.Run("a read-only one refuses writes", func(t *testing.T) {
 		got := w.output("ro", "cat /a/b/c/file; (echo x > /a/b/c/x) 2>/dev/null || echo refused; mount -o remount,rw /a/b/c 2>/dev/null || echo kept",
-			mounts(Mount{Source: dir, Target: "/a/b/c", ReadOnly: true}))
+			mounts(runtime.Mount{Source: dir, Target: "/a/b/c", ReadOnly: true}))
 		if got != "file\nrefused\nkept\n" {
 			t.Errorf("output %q", got)
 		}
 	})
 	t.Run("a file can be mounted where none is and over one", func(t *testing.T) {
 		got := w.output("file", "cat /etc/drover/test/x /etc/passwd", mounts(
-			Mount{Source: filepath.Join(dir, "file"), Target: "/etc/drover/test/x"},
-			Mount{Source: filepath.Join(dir, "file"), Target: "/etc/passwd", ReadOnly: true}))
+			runtime.Mount{Source: filepath.Join(dir, "file"), Target: "/etc/drover/test/x"},
+			runtime.Mount{Source: filepath.Join(dir, "file"), Target: "/etc/passwd", ReadOnly: true}))
 		if got != "file\nfile\n" {
 			t.Errorf("output %q", got)
 		}
 	})
 	t.Run("a mount in a mount works in any order", func(t *testing.T) {
 		got := w.output("nested", "cat /data/file /data/sub/file", mounts(
-			Mount{Source: dir, Target: "/data/sub"}, Mount{Source: dir, Target: "/data"}))
+			runtime.Mount{Source: dir, Target: "/data/sub"}, runtime.Mount{Source: dir, Target: "/data"}))
 		if got != "file\nfile\n" {
 			t.Errorf("output %q", got)
 		}
 	})
 	t.Run("the working directory may be made in one", func(t *testing.T) {
-		in := func(s *Spec) { s.Dir = "/data/made/here" }
-		if got := w.output("dir", "pwd", mounts(Mount{Source: dir, Target: "/data"}), in); got != "/data/made/here\n" || !fileExists(filepath.Join(dir, "made", "here")) {
+		in := func(s *runtime.Spec) { s.Dir = "/data/made/here" }
+		if got := w.output("dir", "pwd", mounts(runtime.Mount{Source: dir, Target: "/data"}), in); got != "/data/made/here\n" || !fileExists(filepath.Join(dir, "made", "here")) {
 			t.Errorf("output %q", got)
 		}
-		if _, err := w.Start(context.Background(), w.shell("dir-ro", "pwd", mounts(Mount{Source: dir, Target: "/data", ReadOnly: true}), func(s *Spec) { s.Dir = "/data/other" })); !errors.Is(err, unix.ENOENT) {
+		if _, err := w.Start(context.Background(), w.shell("dir-ro", "pwd", mounts(runtime.Mount{Source: dir, Target: "/data", ReadOnly: true}), func(s *runtime.Spec) { s.Dir = "/data/other" })); !errors.Is(err, unix.ENOENT) {
 			t.Errorf("in a read-only one: %v", err)
 		}
 	})
 	t.Run("links in the target's path are the container's", func(t *testing.T) {
 		// /var/run is a link to /run.
-		if got := w.output("link", "cat /run/drover-test/file", mounts(Mount{Source: dir, Target: "/var/run/drover-test"})); got != "file\n" {
+		if got := w.output("link", "cat /run/drover-test/file", mounts(runtime.Mount{Source: dir, Target: "/var/run/drover-test"})); got != "file\n" {
 			t.Errorf("output %q", got)
 		}
 		if fileExists("/run/drover-test") {
@@ -238,13 +239,13 @@ func TestMounts(t *testing.T) {
 		}
 	})
 	t.Run("a missing source is named", func(t *testing.T) {
-		_, err := w.Start(context.Background(), w.shell("missing", "true", mounts(Mount{Source: "/no/such", Target: "/data"})))
+		_, err := w.Start(context.Background(), w.shell("missing", "true", mounts(runtime.Mount{Source: "/no/such", Target: "/data"})))
 		if !errors.Is(err, unix.ENOENT) || !strings.Contains(err.Error(), "mounting /no/such at /data") {
 			t.Errorf("error %v", err)
 		}
 	})
 	t.Run("a file over a directory is named", func(t *testing.T) {
-		_, err := w.Start(context.Background(), w.shell("kind", "true", mounts(Mount{Source: filepath.Join(dir, "file"), Target: "/etc"})))
+		_, err := w.Start(context.Background(), w.shell("kind", "true", mounts(runtime.Mount{Source: filepath.Join(dir, "file"), Target: "/etc"})))
 		if !errors.Is(err, unix.EINVAL) || !strings.Contains(err.Error(), "mounting "+filepath.Join(dir, "file")+" at /etc") {
 			t.Errorf("error %v", err)
 		}
@@ -263,8 +264,8 @@ func TestReadOnlyMountsAreSoWithAllThatIsMountedInThem(t *testing.T) {
 	}
 	defer unix.Unmount(dir+"/sub", unix.MNT_DETACH)
 	writeFile(t, dir+"/sub/file", "file\n")
-	got := w.output("a", "cat /data/sub/file; (echo x > /data/sub/x) 2>/dev/null || echo refused", func(s *Spec) {
-		s.Mounts = []Mount{{Source: dir, Target: "/data", ReadOnly: true}}
+	got := w.output("a", "cat /data/sub/file; (echo x > /data/sub/x) 2>/dev/null || echo refused", func(s *runtime.Spec) {
+		s.Mounts = []runtime.Mount{{Source: dir, Target: "/data", ReadOnly: true}}
 	})
 	if got != "file\nrefused\n" {
 		t.Errorf("output %q", got)
@@ -304,7 +305,7 @@ func TestMountsThatComeAndGo(t *testing.T) {
 		})
 	}
 	for i := range 50 {
-		w.output(fmt.Sprintf("c%d", i), "true", func(s *Spec) { s.ReadOnlyRoot = i%2 == 0 })
+		w.output(fmt.Sprintf("c%d", i), "true", func(s *runtime.Spec) { s.ReadOnlyRoot = i%2 == 0 })
 	}
 	cancel()
 	wg.Wait()
@@ -355,10 +356,10 @@ func TestMountWhileAContainerIsMade(t *testing.T) {
 
 func TestReadOnlyRoot(t *testing.T) {
 	w := isolated(t)
-	got := w.output("a", "for f in /x /etc/x /tmp/x /usr/x; do (echo x > $f) 2>/dev/null && echo $f; done; echo x > /data/x; echo x > /new/x; echo x > /dev/shm/x; ls /new", func(s *Spec) {
+	got := w.output("a", "for f in /x /etc/x /tmp/x /usr/x; do (echo x > $f) 2>/dev/null && echo $f; done; echo x > /data/x; echo x > /new/x; echo x > /dev/shm/x; ls /new", func(s *runtime.Spec) {
 		s.ReadOnlyRoot = true
 		s.Dir = "/not/there"
-		s.Mounts = []Mount{{Source: w.dir, Target: "/data"}, {Source: w.dir, Target: "/new"}}
+		s.Mounts = []runtime.Mount{{Source: w.dir, Target: "/data"}, {Source: w.dir, Target: "/new"}}
 	})
 	if !strings.Contains(got, "x\n") || strings.Contains(got, "/") {
 		t.Errorf("output %q", got)
@@ -366,11 +367,11 @@ func TestReadOnlyRoot(t *testing.T) {
 }
 
 // ownRoot gives a container the root directory root. Its shell is linked against the C library; so the libraries are mounted.
-func ownRoot(s *Spec, root string) {
+func ownRoot(s *runtime.Spec, root string) {
 	s.Root = root
 	for _, dir := range []string{"/usr", "/lib64", "/lib", "/bin"} {
 		if fileExists(dir) {
-			s.Mounts = append(s.Mounts, Mount{Source: dir, Target: dir, ReadOnly: true})
+			s.Mounts = append(s.Mounts, runtime.Mount{Source: dir, Target: dir, ReadOnly: true})
 		}
 	}
 }
@@ -383,7 +384,7 @@ func TestRootDirectory(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	s := w.shell("a", "cat /etc/name; echo changed > /etc/name; ls / | tr '\n' ' '; test -e /proc/self/stat && test -d /sys/kernel && test -c /dev/null && echo ok", func(s *Spec) {
+	s := w.shell("a", "cat /etc/name; echo changed > /etc/name; ls / | tr '\n' ' '; test -e /proc/self/stat && test -d /sys/kernel && test -c /dev/null && echo ok", func(s *runtime.Spec) {
 		ownRoot(s, root)
 	})
 	writeFile(t, filepath.Join(root, "etc/name"), "other root\n")
@@ -401,8 +402,8 @@ func TestUsersAndGroups(t *testing.T) {
 	needsRoot(t)
 	eachIsolation(t, func(w *world) {
 		t := w.t
-		as := func(uid, gid *int64, groups ...int64) func(*Spec) {
-			return func(s *Spec) { s.UID, s.GID, s.Groups = uid, gid, groups }
+		as := func(uid, gid *int64, groups ...int64) func(*runtime.Spec) {
+			return func(s *runtime.Spec) { s.UID, s.GID, s.Groups = uid, gid, groups }
 		}
 		const ids = "id -u; id -g; id -G; grep CapEff /proc/self/status"
 		if got := w.output("user", ids, as(ptr(int64(1234)), ptr(int64(2345)), 3456)); got != "1234\n2345\n2345 3456\nCapEff:\t0000000000000000\n" {
@@ -418,6 +419,7 @@ func TestUsersAndGroups(t *testing.T) {
 }
 
 func TestCapabilities(t *testing.T) {
+	const allCapabilities = 1<<41 - 1
 	cases := map[string]struct {
 		add, drop []string
 		want      uint64
@@ -433,8 +435,8 @@ func TestCapabilities(t *testing.T) {
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
-			s := Spec{AddCapabilities: tc.add, DropCapabilities: tc.drop}
-			if got := s.capabilities(); got != tc.want {
+			s := runtime.Spec{AddCapabilities: tc.add, DropCapabilities: tc.drop}
+			if got := s.CapabilityMask(); got != tc.want {
 				t.Errorf("capabilities %#x, want %#x", got, tc.want)
 			}
 		})
@@ -449,7 +451,7 @@ func TestCapabilitiesOfProcesses(t *testing.T) {
 		if got := w.output("default", show); got != "CapEff:\t00000000a80425fb\nCapBnd:\t00000000a80425fb\nNoNewPrivs:\t0\n" {
 			t.Errorf("default: %q", got)
 		}
-		got := w.output("few", show, func(s *Spec) {
+		got := w.output("few", show, func(s *runtime.Spec) {
 			s.DropCapabilities, s.AddCapabilities, s.NoNewPrivs = []string{"ALL"}, []string{"NET_BIND_SERVICE"}, true
 		})
 		if got != "CapEff:\t0000000000000400\nCapBnd:\t0000000000000400\nNoNewPrivs:\t1\n" {
@@ -470,9 +472,9 @@ func TestOrdinaryUserInAContainer(t *testing.T) {
 	if got := w.output("self", "id -u; id -g"); got != host {
 		t.Errorf("ids %q, want %q", got, host)
 	}
-	if got := w.output("root", "id -u; touch /data/file", func(s *Spec) {
+	if got := w.output("root", "id -u; touch /data/file", func(s *runtime.Spec) {
 		s.UID, s.GID = ptr(int64(0)), ptr(int64(0))
-		s.Mounts = []Mount{{Source: w.dir, Target: "/data"}}
+		s.Mounts = []runtime.Mount{{Source: w.dir, Target: "/data"}}
 	}); got != "0\n" {
 		t.Errorf("as root: %q", got)
 	}
@@ -480,8 +482,8 @@ func TestOrdinaryUserInAContainer(t *testing.T) {
 	if err := unix.Stat(filepath.Join(w.dir, "file"), &st); err != nil || int(st.Uid) != os.Getuid() {
 		t.Errorf("the file belongs to user %d, %v", st.Uid, err)
 	}
-	_, err := w.Start(context.Background(), w.shell("groups", "true", func(s *Spec) { s.Groups = []int64{1, 2} }))
-	if !errors.Is(err, ErrUnsupported) {
+	_, err := w.Start(context.Background(), w.shell("groups", "true", func(s *runtime.Spec) { s.Groups = []int64{1, 2} }))
+	if !errors.Is(err, runtime.ErrUnsupported) {
 		t.Errorf("with groups: %v, want ErrUnsupported", err)
 	}
 }
@@ -617,8 +619,8 @@ func TestALinkThatGoesUpToTheRootStaysInTheContainer(t *testing.T) {
 		t.Fatal(err)
 	}
 	writeFile(t, volume+"/file", "file\n")
-	got := w.output("a", "cat /var/run/drover-test-link/file /run/drover-test-link/file", func(s *Spec) {
-		s.Mounts = []Mount{{Source: volume, Target: "/var/run/drover-test-link"}}
+	got := w.output("a", "cat /var/run/drover-test-link/file /run/drover-test-link/file", func(s *runtime.Spec) {
+		s.Mounts = []runtime.Mount{{Source: volume, Target: "/var/run/drover-test-link"}}
 		ownRoot(s, root)
 	})
 	if got != "file\nfile\n" {
@@ -642,7 +644,7 @@ func TestPlacesForMounts(t *testing.T) {
 		}
 	})
 	places := []string{"/run/drover-test/a/b", "/var/run/drover-test/a/b"}
-	w := newWorld(t, Config{Isolation: Full, MemoryDir: inMemory, Places: places, Hide: []string{inMemory}})
+	w := newWorld(t, Config{Isolation: runtime.Full, MemoryDir: inMemory, Places: places, Hide: []string{inMemory}})
 	if w.places == "" {
 		t.Fatal("they are made in each container")
 	}
@@ -654,8 +656,8 @@ func TestPlacesForMounts(t *testing.T) {
 	if err := os.Chmod(filepath.Join(volume, "file"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	mounted := func(target string) func(*Spec) {
-		return func(s *Spec) { s.Mounts = []Mount{{Source: volume, Target: target, ReadOnly: true}} }
+	mounted := func(target string) func(*runtime.Spec) {
+		return func(s *runtime.Spec) { s.Mounts = []runtime.Mount{{Source: volume, Target: target, ReadOnly: true}} }
 	}
 	upper := func(id string) []os.DirEntry {
 		entries, err := os.ReadDir(filepath.Join(w.scratch, id, upperDir))
@@ -681,7 +683,7 @@ func TestPlacesForMounts(t *testing.T) {
 			t.Errorf("a mount at %s has made %v in the container", place, made)
 		}
 	}
-	user := func(s *Spec) { mounted(places[0])(s); s.UID, s.GID = ptr(int64(65534)), ptr(int64(65534)) }
+	user := func(s *runtime.Spec) { mounted(places[0])(s); s.UID, s.GID = ptr(int64(65534)), ptr(int64(65534)) }
 	if got := w.output("user", "cat "+places[0]+"/file", user); got != "file\n" {
 		t.Errorf("an ordinary user reads %q", got)
 	}
@@ -707,7 +709,7 @@ func TestPlacesForMounts(t *testing.T) {
 				t.Fatal(err)
 			}
 			id := strings.ReplaceAll(name, " ", "-")
-			got := w.output(id, "cat /var/run/drover-test/a/b/file", func(s *Spec) { mounted(places[1])(s); ownRoot(s, root) })
+			got := w.output(id, "cat /var/run/drover-test/a/b/file", func(s *runtime.Spec) { mounted(places[1])(s); ownRoot(s, root) })
 			if got != "file\n" {
 				t.Errorf("it reads %q", got)
 			}
@@ -722,13 +724,13 @@ func TestPlacesThatCannotBeALayer(t *testing.T) {
 	needsRoot(t)
 	needsFull(t)
 	dir := tempDir(t) // in what it would be a layer of
-	w := newWorld(t, Config{Isolation: Full, MemoryDir: filepath.Join(dir, "memory"), Places: []string{"/run/drover-test"}})
+	w := newWorld(t, Config{Isolation: runtime.Full, MemoryDir: filepath.Join(dir, "memory"), Places: []string{"/run/drover-test"}})
 	volume := filepath.Join(w.dir, "volume")
 	if err := os.Mkdir(volume, 0o755); err != nil {
 		t.Fatal(err)
 	}
 	writeFile(t, filepath.Join(volume, "file"), "file\n")
-	got := w.output("a", "cat /run/drover-test/file", func(s *Spec) { s.Mounts = []Mount{{Source: volume, Target: "/run/drover-test"}} })
+	got := w.output("a", "cat /run/drover-test/file", func(s *runtime.Spec) { s.Mounts = []runtime.Mount{{Source: volume, Target: "/run/drover-test"}} })
 	if got != "file\n" {
 		t.Errorf("it reads %q", got)
 	}

@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-dev/drover/internal/node/runtime"
 	"github.com/drover-dev/drover/internal/node/runtime/host/spawner"
 )
 
@@ -340,7 +341,7 @@ func (r *Runtime) overlayableLocked(mountID, path string, user bool) bool {
 		r.overlayable[key] = true
 		return true
 	}
-	c := r.newContainer(record{Spec: Spec{ID: probeID + "-overlay"}, Isolation: Full, UserNamespace: user})
+	c := r.newContainer(record{Spec: runtime.Spec{ID: probeID + "-overlay"}, Isolation: runtime.Full, UserNamespace: user})
 	p := newPlan()
 	p.flags = unix.CLONE_NEWNS
 	if user {

@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/drover-dev/drover/internal/node/runtime"
 )
 
 func TestLogKeepsStreamsApart(t *testing.T) {
@@ -84,9 +86,9 @@ func TestBeginningOfALineIsWrittenSoon(t *testing.T) {
 }
 
 func TestLogGoesOnInAnExistingFile(t *testing.T) {
-	w := newWorld(t, Config{Isolation: None})
+	w := newWorld(t, Config{Isolation: runtime.None})
 	for _, id := range []string{"a", "b"} {
-		w.run(w.shell(id, "echo "+id, func(s *Spec) { s.LogPath = w.log("both") }))
+		w.run(w.shell(id, "echo "+id, func(s *runtime.Spec) { s.LogPath = w.log("both") }))
 	}
 	if out, _ := w.streams("both"); out != "a\nb\n" {
 		t.Errorf("output %q", out)
@@ -96,7 +98,7 @@ func TestLogGoesOnInAnExistingFile(t *testing.T) {
 func TestContainerWithoutLog(t *testing.T) {
 	eachIsolation(t, func(w *world) {
 		t := w.t
-		st := w.run(w.shell("a", "seq 1 100000; exit 3", func(s *Spec) { s.LogPath = "" }))
+		st := w.run(w.shell("a", "seq 1 100000; exit 3", func(s *runtime.Spec) { s.LogPath = "" }))
 		if st.Exit.Code != 3 || st.Exit.LogLost != 0 {
 			t.Errorf("exit %+v", st.Exit)
 		}
@@ -110,7 +112,7 @@ func TestLogRotation(t *testing.T) {
 		for keep := range 4 {
 			id := fmt.Sprintf("keep%d", keep)
 			// Small writes, so that files can be filled well.
-			w.run(w.shell(id, "for i in $(seq 1 4000); do echo $i; done", func(s *Spec) { s.LogMaxBytes, s.LogMaxFiles = limit, keep }))
+			w.run(w.shell(id, "for i in $(seq 1 4000); do echo $i; done", func(s *runtime.Spec) { s.LogMaxBytes, s.LogMaxFiles = limit, keep }))
 			want := keep
 			if keep == 0 {
 				want = 5
@@ -169,9 +171,9 @@ func TestFullDisk(t *testing.T) {
 		}
 		defer unix.Unmount(disk, unix.MNT_DETACH)
 		log := filepath.Join(disk, "log")
-		w.start(w.shell("a", "seq 1 100000; touch "+w.dir+"/written; while ! test -e "+w.dir+"/go; do sleep 0.01; done; echo after", func(s *Spec) {
+		w.start(w.shell("a", "seq 1 100000; touch "+w.dir+"/written; while ! test -e "+w.dir+"/go; do sleep 0.01; done; echo after", func(s *runtime.Spec) {
 			s.LogPath = log
-			s.Mounts = []Mount{{Source: w.dir, Target: w.dir}}
+			s.Mounts = []runtime.Mount{{Source: w.dir, Target: w.dir}}
 		}))
 		written := filepath.Join(w.dir, "written")
 		eventually(t, "a full disk", func() bool { return fileExists(written) }, func() string { return fmt.Sprint(len(readFile(t, log))) })

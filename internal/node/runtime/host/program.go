@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-dev/drover/internal/node/runtime"
 	"github.com/drover-dev/drover/internal/node/runtime/host/spawner"
 )
 
@@ -110,7 +111,7 @@ func (r *Runtime) containerPlan(c *container) (*plan, error) {
 	if s.Stdin && !s.TTY {
 		stdin = p.open("opening standard input", filepath.Join(c.dir, stdinFile), unix.O_RDONLY)
 	}
-	if c.rec.Isolation == Full {
+	if c.rec.Isolation == runtime.Full {
 		if err := r.isolate(p, c); err != nil {
 			return nil, err
 		}
@@ -166,7 +167,10 @@ func (p *plan) journal(dir string) {
 		Save(spawner.RegPIDLen)
 }
 
-func (p *plan) logFile(s *Spec) {
+// defaultLogKeep is the number of log files to keep when the Spec sets none.
+const defaultLogKeep = 5
+
+func (p *plan) logFile(s *runtime.Spec) {
 	if s.LogPath == "" {
 		return
 	}
@@ -219,7 +223,7 @@ func (p *plan) cgroupFiles(g cgroup) (join []int) {
 
 // pipe adds the making of a pipe whose reading end goes to register reader, and returns that of the writing end. The command
 // may open it again through /dev/stdout, so it belongs to the command's user.
-func (p *plan) pipe(s *Spec, reader int) (writer int) {
+func (p *plan) pipe(s *runtime.Spec, reader int) (writer int) {
 	const step = "making a pipe"
 	ends := p.image.Space(8)
 	writer = p.register()
@@ -231,7 +235,7 @@ func (p *plan) pipe(s *Spec, reader int) (writer int) {
 	return writer
 }
 
-func (p *plan) own(s *Spec, reg int) {
+func (p *plan) own(s *runtime.Spec, reg int) {
 	if s.UID != nil && *s.UID != 0 {
 		p.setup.Do("giving standard output to the user", unix.SYS_FCHOWN, regValue(reg), num(int(*s.UID)), num(-1)).
 			Ignore(uintptr(unix.EPERM)).Ignore(uintptr(unix.EINVAL))
@@ -239,7 +243,7 @@ func (p *plan) own(s *Spec, reg int) {
 }
 
 // terminal adds the making of a pseudo terminal.
-func (p *plan) terminal(s *Spec) {
+func (p *plan) terminal(s *runtime.Spec) {
 	const step = "making a terminal"
 	p.setup.Do(step, unix.SYS_OPENAT, cwd, p.str("/dev/ptmx"), num(unix.O_RDWR|unix.O_NOCTTY|unix.O_NONBLOCK|unix.O_CLOEXEC), zero).
 		Save(spawner.RegMaster)
@@ -307,8 +311,8 @@ func (r *Runtime) giveUp(p *plan, rec *record) {
 	s := &rec.Spec
 	c := &p.command
 	if r.privileged || rec.UserNamespace {
-		for i := range capabilityNames {
-			if s.capabilities()&(1<<i) == 0 {
+		for i := range unix.CAP_LAST_CAP + 1 {
+			if s.CapabilityMask()&(1<<i) == 0 {
 				c.Do("dropping capabilities", unix.SYS_PRCTL, num(unix.PR_CAPBSET_DROP), num(i), zero, zero, zero).
 					Ignore(uintptr(unix.EINVAL))
 			}
@@ -368,8 +372,8 @@ func candidates(name string, env []string) []string {
 }
 
 // startError explains a fork's reply that something did not work.
-func (p *plan) startError(r spawner.Reply, args, env []string) *StartError {
-	e := &StartError{Errno: syscall.Errno(r.Errno)}
+func (p *plan) startError(r spawner.Reply, args, env []string) *runtime.StartError {
+	e := &runtime.StartError{Errno: syscall.Errno(r.Errno)}
 	steps := func(list []string) string {
 		if int(r.Step) < len(list) {
 			return list[r.Step]
@@ -395,26 +399,26 @@ func (p *plan) startError(r spawner.Reply, args, env []string) *StartError {
 	return e
 }
 
-func execError(r spawner.Reply, paths []string, name string) *StartError {
-	e := &StartError{Errno: syscall.Errno(r.Errno), Step: fmt.Sprintf("executing %q", name), kind: ErrCommandNotExecutable}
+func execError(r spawner.Reply, paths []string, name string) *runtime.StartError {
+	e := &runtime.StartError{Errno: syscall.Errno(r.Errno), Step: fmt.Sprintf("executing %q", name), Kind: runtime.ErrCommandNotExecutable}
 	path := name
 	if int(r.Step) < len(paths) {
 		path = paths[r.Step]
 	}
 	switch {
 	case r.Errno == spawner.ErrnoInterpreter:
-		e.Errno, e.kind = syscall.ENOENT, ErrCommandNotFound
-		e.text = fmt.Sprintf("%s is there, but the interpreter or loader that it names is not", path)
+		e.Errno, e.Kind = syscall.ENOENT, runtime.ErrCommandNotFound
+		e.Detail = fmt.Sprintf("%s is there, but the interpreter or loader that it names is not", path)
 	case e.Errno == syscall.ENOENT && strings.Contains(name, "/"):
-		e.kind, e.text = ErrCommandNotFound, "no such file"
+		e.Kind, e.Detail = runtime.ErrCommandNotFound, "no such file"
 	case e.Errno == syscall.ENOENT:
-		e.kind, e.text = ErrCommandNotFound, "no such file in PATH"
+		e.Kind, e.Detail = runtime.ErrCommandNotFound, "no such file in PATH"
 	case e.Errno == syscall.ENOEXEC:
-		e.text = fmt.Sprintf("%s is neither a program for this machine nor a script that begins with #!", path)
+		e.Detail = fmt.Sprintf("%s is neither a program for this machine nor a script that begins with #!", path)
 	case e.Errno == syscall.E2BIG:
-		e.text = "arguments and environment are too large"
+		e.Detail = "arguments and environment are too large"
 	default:
-		e.text = fmt.Sprintf("%s: %v", path, e.Errno)
+		e.Detail = fmt.Sprintf("%s: %v", path, e.Errno)
 	}
 	return e
 }

@@ -19,6 +19,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-dev/drover/internal/node/runtime"
 	"github.com/drover-dev/drover/internal/node/runtime/host/spawner"
 )
 
@@ -38,17 +39,17 @@ const (
 
 // record is the first line of a container's file.
 type record struct {
-	Spec Spec `json:"spec"`
+	Spec runtime.Spec `json:"spec"`
 	// BootID tells one run of the machine from another. A journal of an earlier one may have lost its end.
 	BootID string `json:"bootID"`
 	// Isolation and UserNamespace are how the container was started.
-	Isolation     Isolation `json:"isolation"`
-	UserNamespace bool      `json:"userNamespace,omitempty"`
-	Cgroup        cgroup    `json:"cgroup"`
+	Isolation     runtime.Isolation `json:"isolation"`
+	UserNamespace bool              `json:"userNamespace,omitempty"`
+	Cgroup        cgroup            `json:"cgroup"`
 }
 
 // pidNamespace tells whether the container has one of its own: then nothing of it outlives its init.
-func (r *record) pidNamespace() bool { return r.Isolation == Full && !r.Spec.HostPID }
+func (r *record) pidNamespace() bool { return r.Isolation == runtime.Full && !r.Spec.HostPID }
 
 func bootID() (string, error) {
 	b, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
@@ -117,7 +118,7 @@ type journal struct {
 	ranAt  time.Time
 	main   int // the command's process, where it shares the PID namespace of this process
 	failed *spawner.Reply
-	exit   *Exit
+	exit   *runtime.Exit
 }
 
 // parseJournal reads the lines of a journal. A line without its end was not written completely and says nothing; so do
@@ -141,7 +142,7 @@ func parseJournal(text string) (j journal) {
 			j.ran = false
 			j.failed = &spawner.Reply{Phase: int32(numbers[0]), Step: int32(numbers[1]), Errno: int32(numbers[2])}
 		case word == "exit" && len(numbers) == 5:
-			j.exit = &Exit{
+			j.exit = &runtime.Exit{
 				Code: int(numbers[0]), Signal: int(numbers[1]), OOMKilled: numbers[2] > 0, LogLost: numbers[3],
 				FinishedAt: time.Unix(0, numbers[4]).UTC(),
 			}

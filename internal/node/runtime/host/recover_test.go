@@ -23,12 +23,14 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"golang.org/x/sys/unix"
+
+	"github.com/drover-dev/drover/internal/node/runtime"
 )
 
 func TestRunningContainersAreFoundAgain(t *testing.T) {
 	eachIsolation(t, func(w *world) {
 		t := w.t
-		s := w.shell("a", "trap 'exit 7' TERM; echo ready; while :; do sleep 0.01; done", func(s *Spec) { s.Labels = map[string]string{"k": "v"} })
+		s := w.shell("a", "trap 'exit 7' TERM; echo ready; while :; do sleep 0.01; done", func(s *runtime.Spec) { s.Labels = map[string]string{"k": "v"} })
 		before := w.start(s)
 		w.awaitLog("a", "ready")
 		w.restart()
@@ -39,7 +41,7 @@ func TestRunningContainersAreFoundAgain(t *testing.T) {
 		if err := w.Signal("a", unix.SIGTERM); err != nil {
 			t.Fatal(err)
 		}
-		if st := w.await("a"); st.State != Exited || st.Exit.Code != 7 {
+		if st := w.await("a"); st.State != runtime.Exited || st.Exit.Code != 7 {
 			t.Errorf("status %+v, exit %+v", st, st.Exit)
 		}
 	})
@@ -53,9 +55,9 @@ func TestContainersThatEndedMeanwhileHaveTheirTrueExit(t *testing.T) {
 		w.close()
 		eventually(t, "the end of both", func() bool { return len(processesOf(w.cfg.Dir)) == 0 }, func() string { return "" })
 		w.open()
-		for id, want := range map[string]Exit{"code": {Code: 5}, "signal": {Code: 138, Signal: 10}} {
+		for id, want := range map[string]runtime.Exit{"code": {Code: 5}, "signal": {Code: 138, Signal: 10}} {
 			st := w.await(id)
-			if st.State != Exited || st.Exit.Code != want.Code || st.Exit.Signal != want.Signal {
+			if st.State != runtime.Exited || st.Exit.Code != want.Code || st.Exit.Signal != want.Signal {
 				t.Errorf("container %s: %+v, exit %+v", id, st, st.Exit)
 			}
 		}
@@ -76,7 +78,7 @@ func TestContainersWhoseInitWasKilledAreLost(t *testing.T) {
 		check := func(id string) {
 			t.Helper()
 			st := w.await(id)
-			if st.State != Lost || st.Exit != nil || st.Reason == "" || st.PID != 0 {
+			if st.State != runtime.Lost || st.Exit != nil || st.Reason == "" || st.PID != 0 {
 				t.Errorf("container %s: %+v, exit %+v", id, st, st.Exit)
 			}
 		}
@@ -88,7 +90,7 @@ func TestContainersWhoseInitWasKilledAreLost(t *testing.T) {
 		w.open()
 		check("watched")
 		check("unwatched")
-		if w.isolation == Full || w.cgroups.version > 0 {
+		if w.isolation == runtime.Full || w.cgroups.version > 0 {
 			eventually(t, "the end of all processes", func() bool { return len(processesOf(w.dir+"/never")) == 0 },
 				func() string { return fmt.Sprintf("left are %q", processesOf(w.dir+"/never")) })
 			return
@@ -131,11 +133,11 @@ func TestAfterARestartOfTheMachine(t *testing.T) {
 			writeFile(t, path, strings.ReplaceAll(readFile(t, path), w.bootID, "00000000-0000-0000-0000-000000000000"))
 		}
 		w.open()
-		if st := w.await("ended"); st.State != Exited || st.Exit.Code != 3 {
+		if st := w.await("ended"); st.State != runtime.Exited || st.Exit.Code != 3 {
 			t.Errorf("ended: %+v, exit %+v", st, st.Exit)
 		}
 		for _, id := range []string{"running", "early"} {
-			if st := w.await(id); st.State != Lost || !strings.Contains(st.Reason, "machine was restarted") {
+			if st := w.await(id); st.State != runtime.Lost || !strings.Contains(st.Reason, "machine was restarted") {
 				t.Errorf("%s: %+v", id, st)
 			}
 		}
@@ -162,7 +164,7 @@ func TestWhatNeverRanIsClearedAway(t *testing.T) {
 	w := newWorld(t, Config{})
 	w.output("keep", "true")
 	rec := record{Spec: w.shell("unborn", "true"), BootID: w.bootID, Isolation: w.isolation}
-	rec.Cgroup = w.cgroups.wanted("unborn", Limits{MemoryBytes: 1 << 30}, false, false)
+	rec.Cgroup = w.cgroups.wanted("unborn", runtime.Limits{MemoryBytes: 1 << 30}, false, false)
 	w.close()
 	folder := func(id, text string) {
 		dir := filepath.Join(w.cfg.Dir, containersDir, id)
@@ -206,8 +208,8 @@ func TestParseJournal(t *testing.T) {
 		"nothing":                    {"", journal{}},
 		"a command that runs":        {"run 42 1234567890123456789\n", journal{ran: true, pid: 42, ranAt: at}},
 		"a line that is not whole":   {"run 42 1234567890123456789", journal{}},
-		"a command and its end":      {"run 42 1234567890123456789\nmain 43\nexit 3 0 0 0 1234567890123456789\n", journal{ran: true, pid: 42, ranAt: at, main: 43, exit: &Exit{Code: 3, FinishedAt: at}}},
-		"an end by a signal":         {"run 42 1234567890123456789\nexit 137 9 2 17 1234567890123456789\n", journal{ran: true, pid: 42, ranAt: at, exit: &Exit{Code: 137, Signal: 9, OOMKilled: true, LogLost: 17, FinishedAt: at}}},
+		"a command and its end":      {"run 42 1234567890123456789\nmain 43\nexit 3 0 0 0 1234567890123456789\n", journal{ran: true, pid: 42, ranAt: at, main: 43, exit: &runtime.Exit{Code: 3, FinishedAt: at}}},
+		"an end by a signal":         {"run 42 1234567890123456789\nexit 137 9 2 17 1234567890123456789\n", journal{ran: true, pid: 42, ranAt: at, exit: &runtime.Exit{Code: 137, Signal: 9, OOMKilled: true, LogLost: 17, FinishedAt: at}}},
 		"an end that is not whole":   {"run 42 1234567890123456789\nexit 3 0 0 0 12345678901234", journal{ran: true, pid: 42, ranAt: at}},
 		"lines of a later version":   {"run 42 1234567890123456789\nfuture 1 2\nexit x\n", journal{ran: true, pid: 42, ranAt: at}},
 		"a command that did not run": {"run 42 1234567890123456789\nfail 3 0 2\n", journal{pid: 42, ranAt: at}},
@@ -230,7 +232,7 @@ func TestSpawnerThatIsKilledIsReplaced(t *testing.T) {
 		kill(t, w.spawner.pid)
 		eventually(t, "the notice that the spawner is gone", func() bool { return !w.spawner.alive() }, func() string { return "" })
 		w.output("after", "true")
-		if st := w.await("before"); st.State != Exited || st.Exit.Code != 3 {
+		if st := w.await("before"); st.State != runtime.Exited || st.Exit.Code != 3 {
 			t.Errorf("status %+v, exit %+v", st, st.Exit)
 		}
 	})
@@ -262,7 +264,7 @@ func TestStartsDuringWhichTheSpawnerIsKilledAreStartedOrNot(t *testing.T) {
 			switch {
 			case err != nil && (known || out != ""):
 				t.Errorf("Start failed with %v, and the container is known: %v, its output: %q", err, known, out)
-			case err == nil && (st.State != Exited || st.Exit.Code != 3 || out != "ran\n"):
+			case err == nil && (st.State != runtime.Exited || st.Exit.Code != 3 || out != "ran\n"):
 				t.Errorf("status %+v, exit %+v, output %q", st, st.Exit, out)
 			}
 			eventually(t, "a spawner that answers", func() bool {
@@ -294,11 +296,11 @@ func TestCrash(t *testing.T) {
 			killedHelper(t, w, started, round, random.IntN(12), time.Duration(random.IntN(30_000))*time.Microsecond)
 		}
 		w.open()
-		states := map[State]int{}
+		states := map[runtime.State]int{}
 		for _, st := range w.List() {
 			st = w.await(st.Spec.ID)
 			states[st.State]++
-			if st.State != Exited || strconv.Itoa(st.Exit.Code) != st.Spec.Labels["code"] {
+			if st.State != runtime.Exited || strconv.Itoa(st.Exit.Code) != st.Spec.Labels["code"] {
 				t.Errorf("container %s: %s (%s) %+v, want code %s", st.Spec.ID, st.State, st.Reason, st.Exit, st.Spec.Labels["code"])
 			}
 			if lines := strings.Count(readIfThere(filepath.Join(started, st.Spec.ID)), "\n"); lines != 1 {
@@ -350,7 +352,7 @@ func killedHelper(t *testing.T, w *world, started string, round, starts int, aft
 // crashHelper starts, watches and removes containers until it is killed. It writes a byte when it begins and one for each start.
 // Each container writes a line to a file of its own.
 func crashHelper() {
-	dir, files, started, round, isolation := os.Args[1], os.Args[2], os.Args[3], os.Args[4], Isolation(os.Args[5])
+	dir, files, started, round, isolation := os.Args[1], os.Args[2], os.Args[3], os.Args[4], runtime.Isolation(os.Args[5])
 	r, err := New(Config{Dir: dir, Isolation: isolation, Log: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))})
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -369,11 +371,11 @@ func crashHelper() {
 				id := fmt.Sprintf("r%s-w%d-%d", round, worker, i)
 				code := rand.IntN(100)
 				script := fmt.Sprintf("echo %s >> %s/%s; sleep 0.0%d; exit %d", id, started, id, rand.IntN(10), code)
-				_, err := r.Start(context.Background(), Spec{
+				_, err := r.Start(context.Background(), runtime.Spec{
 					ID: id, Args: []string{"sh", "-c", script}, Env: []string{testPath},
 					Labels:  map[string]string{"code": strconv.Itoa(code)},
-					Mounts:  []Mount{{Source: started, Target: started}},
-					Limits:  Limits{PIDs: 100},
+					Mounts:  []runtime.Mount{{Source: started, Target: started}},
+					Limits:  runtime.Limits{PIDs: 100},
 					LogPath: filepath.Join(files, "logs", id),
 				})
 				if err != nil {
@@ -384,7 +386,7 @@ func crashHelper() {
 				if i%3 == 0 {
 					go func() {
 						<-r.Done(id)
-						if err := r.Remove(context.Background(), id); err != nil && !errors.Is(err, ErrClosed) {
+						if err := r.Remove(context.Background(), id); err != nil && !errors.Is(err, runtime.ErrClosed) {
 							fmt.Fprintln(os.Stderr, err)
 						}
 					}()

@@ -2,6 +2,10 @@
 
 //go:build linux
 
+// Package host runs containers as processes on the machine's own files, and adopts them again after a restart.
+//
+// Each container gets namespaces and a private overlay of the host's file system where the machine allows it. That keeps pods from
+// disturbing each other by accident; it is not a security boundary. Start reading at Runtime.
 package host
 
 import (
@@ -21,21 +25,12 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-dev/drover/internal/node/runtime"
 	"github.com/drover-dev/drover/internal/node/runtime/host/spawner"
 )
 
-// Isolation says how far containers are kept from the host and from each other.
-type Isolation string
-
-const (
-	// Auto is Full where it can be had, otherwise None.
-	Auto Isolation = ""
-	// Full gives each container mount, PID, UTS and IPC namespaces over a private overlay of the host's file system.
-	Full Isolation = "full"
-	// None runs a command in a session of its own and nothing else. What needs more is refused, except for host names, which are
-	// ignored.
-	None Isolation = "none"
-)
+// Auto selects full isolation where it is available, and otherwise none.
+const Auto runtime.Isolation = ""
 
 // Config says how a Runtime works.
 type Config struct {
@@ -53,7 +48,7 @@ type Config struct {
 	// MemoryDir is on a tmpfs that no container sees. "": there is none, and Places do nothing.
 	MemoryDir string
 	// Isolation: Auto, Full (New fails where it cannot be had) or None.
-	Isolation Isolation
+	Isolation runtime.Isolation
 	// CgroupParent is the cgroup in which those of the containers are made. Nobody else may use it. "": "drover-" and
 	// something that is unique to Dir.
 	CgroupParent string
@@ -87,8 +82,8 @@ func (c *Config) Validate() error {
 			errs = append(errs, fmt.Errorf("place %q: not a clean absolute path", place))
 		}
 	}
-	if !slices.Contains([]Isolation{Auto, Full, None}, c.Isolation) {
-		errs = append(errs, fmt.Errorf("isolation %q: neither %q, %q nor empty", c.Isolation, Full, None))
+	if !slices.Contains([]runtime.Isolation{Auto, runtime.Full, runtime.None}, c.Isolation) {
+		errs = append(errs, fmt.Errorf("isolation %q: neither %q, %q nor empty", c.Isolation, runtime.Full, runtime.None))
 	}
 	return errors.Join(errs...)
 }
@@ -119,9 +114,9 @@ type Runtime struct {
 	uid, gid      int
 	groups        []int
 	privileged    bool // may become any user
-	isolation     Isolation
+	isolation     runtime.Isolation
 	userNamespace bool
-	features      Features
+	features      runtime.Features
 
 	watchers sync.WaitGroup
 
@@ -159,9 +154,9 @@ type container struct {
 	pidfd *os.File
 
 	// Guarded by Runtime.mu.
-	state     State // "": being started
+	state     runtime.State // "": being started
 	startedAt time.Time
-	exit      *Exit
+	exit      *runtime.Exit
 	reason    string
 	execs     map[*execution]bool
 }
@@ -299,7 +294,7 @@ func (r *Runtime) takeLock() error {
 		case <-tick.C:
 		case <-expired.C:
 			discard(f)
-			return fmt.Errorf("locking %s: %w", r.dir, ErrInUse)
+			return fmt.Errorf("locking %s: %w", r.dir, runtime.ErrInUse)
 		}
 	}
 }
@@ -319,7 +314,7 @@ func (r *Runtime) release() {
 		if c.pidfd != nil {
 			discard(c.pidfd)
 		}
-		idle = idle && c.state != Running
+		idle = idle && c.state != runtime.Running
 	}
 	r.mu.Unlock()
 	r.watchers.Wait()
@@ -381,7 +376,7 @@ func (r *Runtime) begin() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.closed {
-		return ErrClosed
+		return runtime.ErrClosed
 	}
 	r.busy.Add(1)
 	return nil
@@ -390,7 +385,7 @@ func (r *Runtime) begin() error {
 // running makes c known as running. Its init may have ended already.
 func (r *Runtime) running(c *container, since time.Time) {
 	r.mu.Lock()
-	c.state, c.startedAt = Running, since
+	c.state, c.startedAt = runtime.Running, since
 	r.mu.Unlock()
 	if isClosed(c.ended) {
 		r.conclude(c)
@@ -429,7 +424,7 @@ func awaitExit(pidfd *os.File) bool {
 // conclude takes over from the journal how c ended. Its init is gone. It does nothing for a container that is being started.
 func (r *Runtime) conclude(c *container) {
 	r.mu.Lock()
-	running := c.state == Running
+	running := c.state == runtime.Running
 	r.mu.Unlock()
 	if !running {
 		return
@@ -447,7 +442,7 @@ func (r *Runtime) conclude(c *container) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if c.state == Running {
+	if c.state == runtime.Running {
 		c.end(j.exit, reason)
 	}
 }
@@ -457,10 +452,10 @@ func (r *Runtime) conclude(c *container) {
 const execGrace = time.Second
 
 // end makes c an ended container. Runtime.mu is held.
-func (c *container) end(exit *Exit, reason string) {
-	c.state, c.exit, c.reason = Exited, exit, ""
+func (c *container) end(exit *runtime.Exit, reason string) {
+	c.state, c.exit, c.reason = runtime.Exited, exit, ""
 	if exit == nil {
-		c.state, c.reason = Lost, reason
+		c.state, c.reason = runtime.Lost, reason
 	}
 	for e := range c.execs {
 		time.AfterFunc(execGrace, e.kill)
@@ -492,18 +487,18 @@ func (c *container) control(f func(pidfd int) error) error {
 	}
 	var result error
 	if err := conn.Control(func(fd uintptr) { result = f(int(fd)) }); err != nil {
-		return ErrClosed
+		return runtime.ErrClosed
 	}
 	return result
 }
 
 // status returns what is known of c. Runtime.mu is held.
-func (c *container) status() Status {
-	s := Status{Spec: c.rec.Spec, State: c.state, StartedAt: c.startedAt, Exit: c.exit, Reason: c.reason}
-	if c.state == Running {
+func (c *container) status() runtime.Status {
+	s := runtime.Status{Spec: c.rec.Spec, State: c.state, StartedAt: c.startedAt, Exit: c.exit, Reason: c.reason}
+	if c.state == runtime.Running {
 		s.PID = c.pid
 	}
-	if c.rec.Isolation == Full {
+	if c.rec.Isolation == runtime.Full {
 		s.Scratch = c.scratch
 	}
 	return s
@@ -515,16 +510,16 @@ func (r *Runtime) lookup(id string) (*container, error) {
 	defer r.mu.Unlock()
 	c := r.containers[id]
 	if c == nil || c.state == "" {
-		return nil, ErrNotFound
+		return nil, runtime.ErrNotFound
 	}
 	return c, nil
 }
 
 // Status returns what is known of a container, and whether there is one.
-func (r *Runtime) Status(id string) (Status, bool) {
+func (r *Runtime) Status(id string) (runtime.Status, bool) {
 	c, err := r.lookup(id)
 	if err != nil {
-		return Status{}, false
+		return runtime.Status{}, false
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -532,16 +527,16 @@ func (r *Runtime) Status(id string) (Status, bool) {
 }
 
 // List returns all containers, those that were started first at the beginning.
-func (r *Runtime) List() []Status {
+func (r *Runtime) List() []runtime.Status {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	list := make([]Status, 0, len(r.containers))
+	list := make([]runtime.Status, 0, len(r.containers))
 	for _, c := range r.containers {
 		if c.state != "" {
 			list = append(list, c.status())
 		}
 	}
-	slices.SortFunc(list, func(a, b Status) int {
+	slices.SortFunc(list, func(a, b runtime.Status) int {
 		return cmp.Or(a.StartedAt.Compare(b.StartedAt), strings.Compare(a.Spec.ID, b.Spec.ID))
 	})
 	return list

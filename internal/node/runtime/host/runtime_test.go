@@ -18,21 +18,23 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"golang.org/x/sys/unix"
+
+	"github.com/drover-dev/drover/internal/node/runtime"
 )
 
 func TestExit(t *testing.T) {
 	cases := map[string]struct {
 		script string
-		want   Exit
+		want   runtime.Exit
 	}{
-		"success is code 0":                   {"exit 0", Exit{}},
-		"a code is passed on":                 {"exit 3", Exit{Code: 3}},
-		"the highest code is passed on":       {"exit 255", Exit{Code: 255}},
-		"a signal is told apart from a code":  {"exit 143", Exit{Code: 143}},
-		"a signal is told":                    {"kill -TERM $$", Exit{Code: 143, Signal: 15}},
-		"SIGKILL is no lack of memory":        {"kill -KILL $$", Exit{Code: 137, Signal: 9}},
-		"a child's code is not the command's": {"sh -c 'exit 7'; exit 4", Exit{Code: 4}},
-		"orphans do not matter":               {"(sleep 0.01; exit 9) & exit 5", Exit{Code: 5}},
+		"success is code 0":                   {"exit 0", runtime.Exit{}},
+		"a code is passed on":                 {"exit 3", runtime.Exit{Code: 3}},
+		"the highest code is passed on":       {"exit 255", runtime.Exit{Code: 255}},
+		"a signal is told apart from a code":  {"exit 143", runtime.Exit{Code: 143}},
+		"a signal is told":                    {"kill -TERM $$", runtime.Exit{Code: 143, Signal: 15}},
+		"SIGKILL is no lack of memory":        {"kill -KILL $$", runtime.Exit{Code: 137, Signal: 9}},
+		"a child's code is not the command's": {"sh -c 'exit 7'; exit 4", runtime.Exit{Code: 4}},
+		"orphans do not matter":               {"(sleep 0.01; exit 9) & exit 5", runtime.Exit{Code: 5}},
 	}
 	eachIsolation(t, func(w *world) {
 		t := w.t
@@ -41,8 +43,8 @@ func TestExit(t *testing.T) {
 				before := time.Now()
 				id := fmt.Sprintf("c%d", before.UnixNano())
 				st := w.run(w.shell(id, tc.script))
-				if st.State != Exited {
-					t.Fatalf("state %q (%s), want %q", st.State, st.Reason, Exited)
+				if st.State != runtime.Exited {
+					t.Fatalf("state %q (%s), want %q", st.State, st.Reason, runtime.Exited)
 				}
 				got := *st.Exit
 				got.FinishedAt = time.Time{}
@@ -73,22 +75,22 @@ func ascending(times []time.Time) bool {
 func TestStatusOfARunningContainerNamesItsInit(t *testing.T) {
 	eachIsolation(t, func(w *world) {
 		t := w.t
-		s := w.shell("a", "sleep 1000", func(s *Spec) { s.Labels = map[string]string{"pod": "p"} })
+		s := w.shell("a", "sleep 1000", func(s *runtime.Spec) { s.Labels = map[string]string{"pod": "p"} })
 		st := w.start(s)
-		if st.State != Running || !pidAlive(st.PID) || st.Exit != nil {
+		if st.State != runtime.Running || !pidAlive(st.PID) || st.Exit != nil {
 			t.Errorf("status %+v", st)
 		}
 		if diff := cmp.Diff(s, st.Spec); diff != "" {
 			t.Errorf("spec (-want +got):\n%s", diff)
 		}
-		if diff := cmp.Diff([]Status{st}, w.List()); diff != "" {
+		if diff := cmp.Diff([]runtime.Status{st}, w.List()); diff != "" {
 			t.Errorf("list (-want +got):\n%s", diff)
 		}
 	})
 }
 
 func TestListIsInTheOrderOfStarts(t *testing.T) {
-	w := newWorld(t, Config{Isolation: None})
+	w := newWorld(t, Config{Isolation: runtime.None})
 	var want []string
 	for _, id := range []string{"c", "a", "b"} {
 		w.run(w.shell(id, "true"))
@@ -115,7 +117,7 @@ func TestOneIDIsStartedOnce(t *testing.T) {
 		w.run(w.shell("a", "exit 3"))
 		again := func(when string) {
 			t.Helper()
-			if _, err := w.Start(context.Background(), w.shell("a", "exit 4")); !errors.Is(err, ErrExists) {
+			if _, err := w.Start(context.Background(), w.shell("a", "exit 4")); !errors.Is(err, runtime.ErrExists) {
 				t.Errorf("starting again %s: %v, want ErrExists", when, err)
 			}
 			if st, _ := w.Status("a"); st.Exit == nil || st.Exit.Code != 3 {
@@ -141,7 +143,7 @@ func TestManyStartsOfOneIDMakeOneContainer(t *testing.T) {
 				mu.Lock()
 				started++
 				mu.Unlock()
-			case !errors.Is(err, ErrExists):
+			case !errors.Is(err, runtime.ErrExists):
 				t.Error(err)
 			}
 		})
@@ -154,17 +156,17 @@ func TestManyStartsOfOneIDMakeOneContainer(t *testing.T) {
 }
 
 func TestUnknownContainers(t *testing.T) {
-	w := newWorld(t, Config{Isolation: None})
+	w := newWorld(t, Config{Isolation: runtime.None})
 	if st, ok := w.Status("x"); ok {
 		t.Errorf("status %+v", st)
 	}
-	if err := w.Signal("x", unix.SIGTERM); !errors.Is(err, ErrNotFound) {
+	if err := w.Signal("x", unix.SIGTERM); !errors.Is(err, runtime.ErrNotFound) {
 		t.Errorf("signal: %v", err)
 	}
-	if _, err := w.Exec(context.Background(), "x", Exec{Args: []string{"true"}}); !errors.Is(err, ErrNotFound) {
+	if _, err := w.Exec(context.Background(), "x", runtime.Exec{Args: []string{"true"}}); !errors.Is(err, runtime.ErrNotFound) {
 		t.Errorf("exec: %v", err)
 	}
-	if _, err := w.Stats("x"); !errors.Is(err, ErrNotFound) {
+	if _, err := w.Stats("x"); !errors.Is(err, runtime.ErrNotFound) {
 		t.Errorf("stats: %v", err)
 	}
 	if err := w.Remove(context.Background(), "x"); err != nil {
@@ -195,20 +197,20 @@ func TestCommandsThatCannotRun(t *testing.T) {
 		code    int
 		text    string
 	}{
-		"a name that is not in PATH":            {"no-such-command", ErrCommandNotFound, 127, `executing "no-such-command": no such file in PATH`},
-		"a path that does not exist":            {"/no/such/command", ErrCommandNotFound, 127, `executing "/no/such/command": no such file`},
-		"a path below a file":                   {"/etc/passwd/x", ErrCommandNotFound, 127, `executing "/etc/passwd/x": no such file`},
-		"a file without permission":             {plain, ErrCommandNotExecutable, 126, `permission denied`},
-		"a directory":                           {"/etc", ErrCommandNotExecutable, 126, `permission denied`},
-		"a script whose interpreter is missing": {noInterpreter, ErrCommandNotFound, 127, "is there, but the interpreter"},
-		"a file that is no program":             {garbage, ErrCommandNotExecutable, 126, "neither a program for this machine nor a script"},
+		"a name that is not in PATH":            {"no-such-command", runtime.ErrCommandNotFound, 127, `executing "no-such-command": no such file in PATH`},
+		"a path that does not exist":            {"/no/such/command", runtime.ErrCommandNotFound, 127, `executing "/no/such/command": no such file`},
+		"a path below a file":                   {"/etc/passwd/x", runtime.ErrCommandNotFound, 127, `executing "/etc/passwd/x": no such file`},
+		"a file without permission":             {plain, runtime.ErrCommandNotExecutable, 126, `permission denied`},
+		"a directory":                           {"/etc", runtime.ErrCommandNotExecutable, 126, `permission denied`},
+		"a script whose interpreter is missing": {noInterpreter, runtime.ErrCommandNotFound, 127, "is there, but the interpreter"},
+		"a file that is no program":             {garbage, runtime.ErrCommandNotExecutable, 126, "neither a program for this machine nor a script"},
 	}
 	eachIsolation(t, func(w *world) {
 		t := w.t
 		for name, tc := range cases {
 			t.Run(name, func(t *testing.T) {
-				_, err := w.Start(context.Background(), Spec{ID: "a", Args: []string{tc.command}, Env: []string{testPath}, LogPath: w.log("a")})
-				var start *StartError
+				_, err := w.Start(context.Background(), runtime.Spec{ID: "a", Args: []string{tc.command}, Env: []string{testPath}, LogPath: w.log("a")})
+				var start *runtime.StartError
 				if !errors.Is(err, tc.want) || !errors.As(err, &start) || !strings.Contains(err.Error(), tc.text) {
 					t.Fatalf("error %v, want one that is %q and says %q", err, tc.want, tc.text)
 				}
@@ -228,7 +230,7 @@ func TestCommandsThatCannotRun(t *testing.T) {
 func TestWorkingDirectory(t *testing.T) {
 	eachIsolation(t, func(w *world) {
 		t := w.t
-		in := func(dir string) func(*Spec) { return func(s *Spec) { s.Dir = dir } }
+		in := func(dir string) func(*runtime.Spec) { return func(s *runtime.Spec) { s.Dir = dir } }
 		if got := w.output("root", "pwd"); got != "/\n" {
 			t.Errorf("without one: %q", got)
 		}
@@ -236,7 +238,7 @@ func TestWorkingDirectory(t *testing.T) {
 			t.Errorf("in /etc: %q", got)
 		}
 		missing := filepath.Join(w.dir, "not", "there")
-		if w.isolation == Full {
+		if w.isolation == runtime.Full {
 			if got := w.output("missing", "pwd", in(missing)); got != missing+"\n" {
 				t.Errorf("in a directory that is made: %q", got)
 			}
@@ -255,7 +257,7 @@ func TestEnvironmentIsExactlyTheSpecs(t *testing.T) {
 	}
 	eachIsolation(t, func(w *world) {
 		t := w.t
-		s := Spec{ID: "a", Args: []string{"/usr/bin/env"}, Env: []string{"A=1", "EMPTY=", "B=with spaces = and\ttabs"}, LogPath: w.log("a")}
+		s := runtime.Spec{ID: "a", Args: []string{"/usr/bin/env"}, Env: []string{"A=1", "EMPTY=", "B=with spaces = and\ttabs"}, LogPath: w.log("a")}
 		w.run(s)
 		got, _ := w.streams("a")
 		if want := strings.Join(s.Env, "\n") + "\n"; got != want {
@@ -271,13 +273,13 @@ func TestLargeArgumentsAndEnvironment(t *testing.T) {
 		for i := range 12 {
 			env = append(env, fmt.Sprintf("V%d=%s", i, strings.Repeat("x", 100_000)))
 		}
-		got := w.output("a", "echo ${#V0} ${#V11}", func(s *Spec) { s.Env = env })
+		got := w.output("a", "echo ${#V0} ${#V11}", func(s *runtime.Spec) { s.Env = env })
 		if got != "100000 100000\n" {
 			t.Errorf("lengths %q", got)
 		}
 		s := w.shell("b", "true")
 		s.Args = append(s.Args, strings.Repeat("x", 200_000))
-		if _, err := w.Start(context.Background(), s); !errors.Is(err, unix.E2BIG) || !errors.Is(err, ErrCommandNotExecutable) {
+		if _, err := w.Start(context.Background(), s); !errors.Is(err, unix.E2BIG) || !errors.Is(err, runtime.ErrCommandNotExecutable) {
 			t.Errorf("an argument of 200,000 bytes: %v", err)
 		}
 		s.Env = append(s.Env, "V="+strings.Repeat("x", 5<<20))
@@ -299,28 +301,28 @@ func TestDescriptorsAndSignalStateOfACommand(t *testing.T) {
 }
 
 func TestInvalidSpecsStartNothing(t *testing.T) {
-	cases := map[string]func(*Spec){
-		"no id":                        func(s *Spec) { s.ID = "" },
-		"an id that is a path":         func(s *Spec) { s.ID = "a/b" },
-		"an id that leaves the folder": func(s *Spec) { s.ID = ".." },
-		"no command":                   func(s *Spec) { s.Args = nil },
-		"a zero byte in an argument":   func(s *Spec) { s.Args = []string{"a\x00b"} },
-		"an environment without a =":   func(s *Spec) { s.Env = []string{"A"} },
-		"a relative working directory": func(s *Spec) { s.Dir = "x" },
-		"a relative log":               func(s *Spec) { s.LogPath = "x" },
-		"a relative mount target":      func(s *Spec) { s.Mounts = []Mount{{Source: "/etc", Target: "x"}} },
-		"a mount over the root":        func(s *Spec) { s.Mounts = []Mount{{Source: "/etc", Target: "/x/.."}} },
-		"an unknown capability":        func(s *Spec) { s.AddCapabilities = []string{"FLY"} },
-		"a negative user":              func(s *Spec) { s.UID = ptr(int64(-1)) },
-		"a user that is no number":     func(s *Spec) { s.UID = ptr(int64(1) << 32) },
-		"a negative limit":             func(s *Spec) { s.Limits.MemoryBytes = -1 },
-		"a long host name":             func(s *Spec) { s.Hostname = strings.Repeat("x", 65) },
-		"too many log files":           func(s *Spec) { s.LogMaxFiles = 101 },
+	cases := map[string]func(*runtime.Spec){
+		"no id":                        func(s *runtime.Spec) { s.ID = "" },
+		"an id that is a path":         func(s *runtime.Spec) { s.ID = "a/b" },
+		"an id that leaves the folder": func(s *runtime.Spec) { s.ID = ".." },
+		"no command":                   func(s *runtime.Spec) { s.Args = nil },
+		"a zero byte in an argument":   func(s *runtime.Spec) { s.Args = []string{"a\x00b"} },
+		"an environment without a =":   func(s *runtime.Spec) { s.Env = []string{"A"} },
+		"a relative working directory": func(s *runtime.Spec) { s.Dir = "x" },
+		"a relative log":               func(s *runtime.Spec) { s.LogPath = "x" },
+		"a relative mount target":      func(s *runtime.Spec) { s.Mounts = []runtime.Mount{{Source: "/etc", Target: "x"}} },
+		"a mount over the root":        func(s *runtime.Spec) { s.Mounts = []runtime.Mount{{Source: "/etc", Target: "/x/.."}} },
+		"an unknown capability":        func(s *runtime.Spec) { s.AddCapabilities = []string{"FLY"} },
+		"a negative user":              func(s *runtime.Spec) { s.UID = ptr(int64(-1)) },
+		"a user that is no number":     func(s *runtime.Spec) { s.UID = ptr(int64(1) << 32) },
+		"a negative limit":             func(s *runtime.Spec) { s.Limits.MemoryBytes = -1 },
+		"a long host name":             func(s *runtime.Spec) { s.Hostname = strings.Repeat("x", 65) },
+		"too many log files":           func(s *runtime.Spec) { s.LogMaxFiles = 101 },
 	}
-	w := newWorld(t, Config{Isolation: None})
+	w := newWorld(t, Config{Isolation: runtime.None})
 	for name, edit := range cases {
 		t.Run(name, func(t *testing.T) {
-			if _, err := w.Start(context.Background(), w.shell("a", "true", edit)); !errors.Is(err, ErrInvalid) {
+			if _, err := w.Start(context.Background(), w.shell("a", "true", edit)); !errors.Is(err, runtime.ErrInvalid) {
 				t.Errorf("error %v, want ErrInvalid", err)
 			}
 		})
@@ -331,22 +333,22 @@ func TestInvalidSpecsStartNothing(t *testing.T) {
 }
 
 func TestWithoutIsolationWhatNeedsItIsRefused(t *testing.T) {
-	w := newWorld(t, Config{Isolation: None})
-	cases := map[string]func(*Spec){
-		"a mount somewhere else": func(s *Spec) { s.Mounts = []Mount{{Source: w.dir, Target: "/data"}} },
-		"a read-only mount":      func(s *Spec) { s.Mounts = []Mount{{Source: w.dir, Target: w.dir, ReadOnly: true}} },
-		"a root":                 func(s *Spec) { s.Root = w.dir },
-		"a read-only root":       func(s *Spec) { s.ReadOnlyRoot = true },
+	w := newWorld(t, Config{Isolation: runtime.None})
+	cases := map[string]func(*runtime.Spec){
+		"a mount somewhere else": func(s *runtime.Spec) { s.Mounts = []runtime.Mount{{Source: w.dir, Target: "/data"}} },
+		"a read-only mount":      func(s *runtime.Spec) { s.Mounts = []runtime.Mount{{Source: w.dir, Target: w.dir, ReadOnly: true}} },
+		"a root":                 func(s *runtime.Spec) { s.Root = w.dir },
+		"a read-only root":       func(s *runtime.Spec) { s.ReadOnlyRoot = true },
 	}
 	for name, edit := range cases {
 		t.Run(name, func(t *testing.T) {
 			_, err := w.Start(context.Background(), w.shell("a", "true", edit))
-			if !errors.Is(err, ErrUnsupported) || !strings.Contains(err.Error(), "isolation is turned off") {
+			if !errors.Is(err, runtime.ErrUnsupported) || !strings.Contains(err.Error(), "isolation is turned off") {
 				t.Errorf("error %v, want ErrUnsupported with the reason", err)
 			}
 		})
 	}
-	w.output("a", "true", func(s *Spec) { s.Mounts = []Mount{{Source: w.dir, Target: w.dir}} })
+	w.output("a", "true", func(s *runtime.Spec) { s.Mounts = []runtime.Mount{{Source: w.dir, Target: w.dir}} })
 }
 
 func TestSignals(t *testing.T) {
@@ -380,7 +382,7 @@ func TestSignals(t *testing.T) {
 			if err := w.Signal("kill", unix.SIGKILL); err != nil {
 				t.Fatal(err)
 			}
-			if st := w.await("kill"); st.State != Exited || st.Exit.Code != 137 || st.Exit.Signal != 9 || st.Exit.OOMKilled {
+			if st := w.await("kill"); st.State != runtime.Exited || st.Exit.Code != 137 || st.Exit.Signal != 9 || st.Exit.OOMKilled {
 				t.Errorf("status %+v, exit %+v", st, st.Exit)
 			}
 		})
@@ -397,7 +399,7 @@ func TestSignals(t *testing.T) {
 			}
 		})
 		t.Run("after the end it is an error", func(t *testing.T) {
-			if err := w.Signal("kill", unix.SIGTERM); !errors.Is(err, ErrNotRunning) {
+			if err := w.Signal("kill", unix.SIGTERM); !errors.Is(err, runtime.ErrNotRunning) {
 				t.Errorf("error %v, want ErrNotRunning", err)
 			}
 		})
@@ -512,7 +514,7 @@ func TestStartsWhoseContextEndsAreStartedOrNot(t *testing.T) {
 				t.Errorf("Start failed with %v, and the container is known: %v, its output: %q", err, known, out)
 			case err == nil && !known:
 				t.Error("Start worked and the container is not known")
-			case err == nil && st.State == Exited && (out != "ran\n" || st.Exit.Code != 3):
+			case err == nil && st.State == runtime.Exited && (out != "ran\n" || st.Exit.Code != 3):
 				t.Errorf("output %q, exit %+v", out, st.Exit)
 			}
 		}
@@ -523,7 +525,7 @@ func TestSecondRuntimeOnADirectory(t *testing.T) {
 	w := newWorld(t, Config{})
 	cfg := w.cfg
 	cfg.LockTimeout = 50 * time.Millisecond
-	if _, err := New(cfg); !errors.Is(err, ErrInUse) {
+	if _, err := New(cfg); !errors.Is(err, runtime.ErrInUse) {
 		t.Errorf("error %v, want ErrInUse", err)
 	}
 	w.output("a", "true")
@@ -534,13 +536,13 @@ func TestClosedRuntime(t *testing.T) {
 	w.start(w.shell("a", "sleep 1000"))
 	w.close()
 	w.close()
-	if _, err := w.Start(context.Background(), w.shell("b", "true")); !errors.Is(err, ErrClosed) {
+	if _, err := w.Start(context.Background(), w.shell("b", "true")); !errors.Is(err, runtime.ErrClosed) {
 		t.Errorf("start: %v", err)
 	}
-	if err := w.Remove(context.Background(), "a"); !errors.Is(err, ErrClosed) {
+	if err := w.Remove(context.Background(), "a"); !errors.Is(err, runtime.ErrClosed) {
 		t.Errorf("remove: %v", err)
 	}
-	if _, err := w.Exec(context.Background(), "a", Exec{Args: []string{"true"}}); !errors.Is(err, ErrClosed) {
+	if _, err := w.Exec(context.Background(), "a", runtime.Exec{Args: []string{"true"}}); !errors.Is(err, runtime.ErrClosed) {
 		t.Errorf("exec: %v", err)
 	}
 	w.open()
@@ -585,7 +587,7 @@ func TestBurst(t *testing.T) {
 		wg.Wait()
 		for i := range n {
 			id := "c" + strconv.Itoa(i)
-			if st := w.await(id); st.State != Exited || st.Exit.Code != i%200 {
+			if st := w.await(id); st.State != runtime.Exited || st.Exit.Code != i%200 {
 				t.Errorf("container %s: %+v %+v", id, st.State, st.Exit)
 			}
 		}

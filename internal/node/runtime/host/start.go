@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-dev/drover/internal/node/runtime"
 	"github.com/drover-dev/drover/internal/node/runtime/host/spawner"
 )
 
@@ -23,16 +24,16 @@ import (
 // Features.Unenforced.
 //
 // When ctx ends early the container is killed. If its command had begun by then, Start succeeds nevertheless.
-func (r *Runtime) Start(ctx context.Context, s Spec) (Status, error) {
-	if err := errors.Join(s.validate(), ctx.Err()); err != nil {
-		return Status{}, fmt.Errorf("starting container %q: %w", s.ID, err)
+func (r *Runtime) Start(ctx context.Context, s runtime.Spec) (runtime.Status, error) {
+	if err := errors.Join(s.Validate(), ctx.Err()); err != nil {
+		return runtime.Status{}, fmt.Errorf("starting container %q: %w", s.ID, err)
 	}
 	if err := r.begin(); err != nil {
-		return Status{}, fmt.Errorf("starting container %q: %w", s.ID, err)
+		return runtime.Status{}, fmt.Errorf("starting container %q: %w", s.ID, err)
 	}
 	defer r.busy.Done()
 	if err := r.supports(&s); err != nil {
-		return Status{}, fmt.Errorf("starting container %q: %w", s.ID, err)
+		return runtime.Status{}, fmt.Errorf("starting container %q: %w", s.ID, err)
 	}
 	for attempt := 1; ; attempt++ {
 		st, again, err := r.tryStart(ctx, s)
@@ -40,7 +41,7 @@ func (r *Runtime) Start(ctx context.Context, s Spec) (Status, error) {
 			return st, nil
 		}
 		if !again || attempt == startAttempts || ctx.Err() != nil {
-			return Status{}, fmt.Errorf("starting container %q: %w", s.ID, err)
+			return runtime.Status{}, fmt.Errorf("starting container %q: %w", s.ID, err)
 		}
 	}
 }
@@ -49,13 +50,13 @@ func (r *Runtime) Start(ctx context.Context, s Spec) (Status, error) {
 const startAttempts = 10
 
 // tryStart does what Start does once. again tells that it has failed in a world that is another one by now, and that nothing is left.
-func (r *Runtime) tryStart(ctx context.Context, s Spec) (st Status, again bool, err error) {
+func (r *Runtime) tryStart(ctx context.Context, s runtime.Spec) (st runtime.Status, again bool, err error) {
 	c := r.newContainer(record{Spec: s, BootID: r.bootID, Isolation: r.isolation, UserNamespace: r.userNamespace})
 	c.rec.Cgroup = r.cgroups.wanted(s.ID, s.Limits, !c.rec.pidNamespace(), r.cfg.Accounting)
 	r.mu.Lock()
 	if r.containers[s.ID] != nil {
 		r.mu.Unlock()
-		return Status{}, false, ErrExists
+		return runtime.Status{}, false, runtime.ErrExists
 	}
 	r.containers[s.ID] = c
 	r.mu.Unlock()
@@ -68,7 +69,7 @@ func (r *Runtime) tryStart(ctx context.Context, s Spec) (st Status, again bool, 
 		r.mu.Lock()
 		delete(r.containers, s.ID)
 		r.mu.Unlock()
-		return Status{}, again, err
+		return runtime.Status{}, again, err
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -77,7 +78,7 @@ func (r *Runtime) tryStart(ctx context.Context, s Spec) (st Status, again bool, 
 
 // outdated tells whether c's start may have failed with err because something was mounted or unmounted after c's layers were chosen.
 func (r *Runtime) outdated(c *container, err error) bool {
-	if e, ok := errors.AsType[*StartError](err); !ok || e.kind != nil || c.rec.Isolation != Full {
+	if e, ok := errors.AsType[*runtime.StartError](err); !ok || e.Kind != nil || c.rec.Isolation != runtime.Full {
 		return false
 	}
 	_, reading := r.hostLayers(c.rec.UserNamespace)

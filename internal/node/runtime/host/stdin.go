@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-dev/drover/internal/node/runtime"
 	"github.com/drover-dev/drover/internal/node/runtime/host/spawner"
 )
 
@@ -28,12 +29,12 @@ func (r *Runtime) Stdin(id string) (io.WriteCloser, error) {
 		return nil, fmt.Errorf("opening the standard input of container %q: %w", id, unsupportedf("it has none"))
 	}
 	if isClosed(c.done) {
-		return nil, fmt.Errorf("opening the standard input of container %q: %w", id, ErrNotRunning)
+		return nil, fmt.Errorf("opening the standard input of container %q: %w", id, runtime.ErrNotRunning)
 	}
 	// Without a reader the opening fails instead of blocking.
 	f, err := os.OpenFile(filepath.Join(c.dir, stdinFile), os.O_WRONLY|unix.O_NONBLOCK, 0)
 	if errors.Is(err, unix.ENXIO) {
-		err = ErrNotRunning
+		err = runtime.ErrNotRunning
 	}
 	if err != nil {
 		return nil, fmt.Errorf("opening the standard input of container %q: %w", id, err)
@@ -51,7 +52,7 @@ func (r *Runtime) CloseStdin(id string) error {
 }
 
 // Resize sets the size of the terminal of a container whose Spec has TTY.
-func (r *Runtime) Resize(id string, size WindowSize) error {
+func (r *Runtime) Resize(id string, size runtime.WindowSize) error {
 	if err := r.tell(id, spawner.ControlWindow, uint32(size.Rows)<<16|uint32(size.Columns)); err != nil {
 		return fmt.Errorf("resizing the terminal of container %q: %w", id, err)
 	}
@@ -73,7 +74,7 @@ func (r *Runtime) tell(id string, operation uint64, arg uint32) error {
 		return err
 	}
 	if isClosed(c.done) {
-		return ErrNotRunning
+		return runtime.ErrNotRunning
 	}
 	info := queuedSignal{
 		signo: spawner.ControlSignal, code: -1, pid: int32(os.Getpid()), uid: int32(r.uid),
@@ -83,7 +84,7 @@ func (r *Runtime) tell(id string, operation uint64, arg uint32) error {
 		return unix.PidfdSendSignal(fd, spawner.ControlSignal, (*unix.Siginfo)(unsafe.Pointer(&info)), 0)
 	})
 	if errors.Is(err, unix.ESRCH) {
-		return ErrNotRunning
+		return runtime.ErrNotRunning
 	}
 	return err
 }

@@ -17,6 +17,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/drover-dev/drover/internal/node/runtime"
 )
 
 const ordinaryUser = 65534
@@ -62,14 +64,14 @@ func TestAsOrdinaryUser(t *testing.T) {
 // memoryHelper starts an idle container and waits, so that BenchmarkMemory can look at a spawner and an init that do not share
 // this process's pages.
 func memoryHelper() {
-	r, err := New(Config{Dir: os.Args[1], Isolation: Isolation(os.Args[2])})
+	r, err := New(Config{Dir: os.Args[1], Isolation: runtime.Isolation(os.Args[2])})
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 	n, _ := strconv.Atoi(os.Args[3])
 	for i := range n {
-		st, err := r.Start(context.Background(), Spec{ID: "idle" + strconv.Itoa(i), Args: []string{"sleep", "1000"}, LogPath: os.Args[1] + "/log"})
+		st, err := r.Start(context.Background(), runtime.Spec{ID: "idle" + strconv.Itoa(i), Args: []string{"sleep", "1000"}, LogPath: os.Args[1] + "/log"})
 		if err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
@@ -89,7 +91,7 @@ func BenchmarkMemory(b *testing.B) {
 	const n = 20
 	for b.Loop() {
 		dir := b.TempDir()
-		cmd := exec.Command("/proc/self/exe", dir, string(Full), strconv.Itoa(n))
+		cmd := exec.Command("/proc/self/exe", dir, string(runtime.Full), strconv.Itoa(n))
 		cmd.Env = append(os.Environ(), helperEnv+"=memory")
 		cmd.Stderr = os.Stderr
 		in, _ := cmd.StdinPipe()

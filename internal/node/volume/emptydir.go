@@ -11,9 +11,9 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/moby/sys/mountinfo"
 	corev1 "k8s.io/api/core/v1"
 	resourcehelpers "k8s.io/component-helpers/resource"
-	"k8s.io/mount-utils"
 )
 
 func (m *Manager) emptyDir(pod *corev1.Pod, v *corev1.Volume) (string, error) {
@@ -65,7 +65,7 @@ func memoryLimit(pod *corev1.Pod) int64 {
 }
 
 func mountTmpfs(path string, size int64) error {
-	mounted, err := isMountPoint(path)
+	mounted, err := mountinfo.Mounted(path)
 	if err != nil || mounted {
 		return err
 	}
@@ -131,17 +131,6 @@ func DiskUsage(path string) (int64, error) {
 	return total, err
 }
 
-func isMountPoint(path string) (bool, error) {
-	var here, parent syscall.Stat_t
-	if err := syscall.Lstat(path, &here); err != nil {
-		return false, err
-	}
-	if err := syscall.Lstat(filepath.Dir(path), &parent); err != nil {
-		return false, err
-	}
-	return here.Dev != parent.Dev, nil
-}
-
 // unmountBelow takes away every mount below dir, the innermost first.
 func unmountBelow(dir string) error {
 	points, err := mountsBelow(dir)
@@ -162,15 +151,17 @@ func unmountBelow(dir string) error {
 }
 
 func mountsBelow(dir string) ([]string, error) {
-	infos, err := mount.ParseMountInfo("/proc/self/mountinfo")
+	parent, err := filepath.EvalSymlinks(filepath.Dir(dir)) // the mount table has resolved paths
 	if err != nil {
-		return nil, fmt.Errorf("reading the mounts: %w", err)
+		return nil, err
+	}
+	infos, err := mountinfo.GetMounts(mountinfo.PrefixFilter(filepath.Join(parent, filepath.Base(dir))))
+	if err != nil {
+		return nil, fmt.Errorf("reading the mount table: %w", err)
 	}
 	var points []string
 	for _, info := range infos {
-		if strings.HasPrefix(info.MountPoint, dir+"/") {
-			points = append(points, info.MountPoint)
-		}
+		points = append(points, info.Mountpoint)
 	}
 	return points, nil
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/opencontainers/cgroups"
 
 	"github.com/drover-dev/drover/internal/node/runtime"
 )
@@ -19,7 +20,7 @@ import (
 func limited(t *testing.T, isolation runtime.Isolation) *world {
 	t.Helper()
 	needsRoot(t)
-	w := newWorld(t, Config{Isolation: isolation, Accounting: true})
+	w := newWorld(t, Config{Isolation: isolation})
 	if f := w.Features(); !f.Memory.Available || !f.PIDs.Available || !f.CPU.Available {
 		t.Skipf("this machine offers no cgroup controllers: %+v", f)
 	}
@@ -90,7 +91,7 @@ func TestCPULimitIsWritten(t *testing.T) {
 	want := map[string]string{"cpu.cfs_quota_us": "25000", "cpu.cfs_period_us": "100000", "cpu.shares": "512"}
 	dir := g.Dirs[controllerCPU]
 	if g.Version == 2 {
-		want, dir = map[string]string{"cpu.max": "25000 100000", "cpu.weight": "20"}, g.Dirs[unified]
+		want, dir = map[string]string{"cpu.max": "25000 100000", "cpu.weight": "59"}, g.Dirs[unified]
 	}
 	got := map[string]string{}
 	for name := range want {
@@ -99,26 +100,8 @@ func TestCPULimitIsWritten(t *testing.T) {
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("files (-want +got):\n%s", diff)
 	}
-	if procs := processesIn(dir); len(procs) != 1 || procs[0] == st.PID {
+	if procs, err := cgroups.GetPids(dir); err != nil || len(procs) != 1 || procs[0] == st.PID {
 		t.Errorf("processes %v in the cgroup, want the command and not its init %d", procs, st.PID)
-	}
-}
-
-func TestStats(t *testing.T) {
-	w := limited(t, runtime.Full)
-	w.start(w.shell("a", "i=0; while test $i -lt 100000; do i=$((i+1)); done; x=$(head -c 8000000 /dev/zero | tr '\\0' x); echo ready; sleep 1000"))
-	w.awaitLog("a", "ready")
-	s, err := w.Stats("a")
-	if err != nil || !s.HasCPU || !s.HasMemory || s.CPU <= 0 || s.MemoryBytes < 8_000_000 || s.WorkingSetBytes > s.MemoryBytes || s.WorkingSetBytes < 8_000_000 {
-		t.Errorf("statistics %+v, %v", s, err)
-	}
-}
-
-func TestCPUWeight(t *testing.T) {
-	for shares, want := range map[int64]int64{2: 1, 1024: 39, 262144: 10000} {
-		if got := cpuWeight(shares); got != want {
-			t.Errorf("weight %d for %d shares, want %d", got, shares, want)
-		}
 	}
 }
 
@@ -137,14 +120,16 @@ func TestUnenforcedLimitsAreNamed(t *testing.T) {
 // TestLimitFilesOfVersion2 uses a directory that looks like a cgroup, because controllers may all belong to version 1 here.
 func TestLimitFilesOfVersion2(t *testing.T) {
 	dir := tempDir(t)
-	for _, name := range []string{"cpu.max", "cpu.weight", "memory.max", "memory.oom.group", "pids.max", "memory.events", "cgroup.kill"} {
+	cgroups.TestMode = true
+	defer func() { cgroups.TestMode = false }()
+	for _, name := range []string{"cgroup.controllers", "cpu.max", "cpu.weight", "memory.max", "memory.oom.group", "pids.max", "memory.events", "cgroup.kill"} {
 		writeFile(t, filepath.Join(dir, name), "")
 	}
 	g := cgroup{Version: 2, Dirs: map[string]string{unified: dir}}
 	if err := g.create(runtime.Limits{CPUMillis: 1500, CPUShares: 1024, MemoryBytes: 1 << 20, PIDs: 7}); err != nil {
 		t.Fatal(err)
 	}
-	want := map[string]string{"cpu.max": "150000 100000", "cpu.weight": "39", "memory.max": "1048576", "memory.oom.group": "1", "pids.max": "7"}
+	want := map[string]string{"cpu.max": "150000 100000", "cpu.weight": "100", "memory.max": "1048576", "memory.oom.group": "1", "pids.max": "7"}
 	got := map[string]string{}
 	for name := range want {
 		got[name] = readFile(t, filepath.Join(dir, name))
@@ -161,7 +146,7 @@ func TestLimitFilesOfVersion2(t *testing.T) {
 // or without controllers.
 func TestRealVersion2(t *testing.T) {
 	needsRoot(t)
-	mounts, err := readMounts("/proc/self/mountinfo")
+	mounts, err := readMounts()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -175,7 +160,7 @@ func TestRealVersion2(t *testing.T) {
 		t.Skip("no cgroup2 is mounted on this machine")
 	}
 	w := newWorld(t, Config{Isolation: runtime.None})
-	c := &cgroups{parents: map[string]string{}, missing: map[string]string{}}
+	c := newHierarchies()
 	c.useV2(top, w.cgroupParent()+"-v2", true)
 	w.cgroups.leave(false)
 	w.cgroups = c

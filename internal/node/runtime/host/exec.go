@@ -176,7 +176,7 @@ func (r *Runtime) execPlan(c *container, e runtime.Exec) *plan {
 // joinFiles adds the opening of the cgroups that a further command joins.
 func (p *plan) joinFiles(g cgroup) (join []int) {
 	for _, dir := range g.sortedDirs() {
-		join = append(join, p.open("opening the cgroup", filepath.Join(dir, "cgroup.procs"), unix.O_WRONLY))
+		join = append(join, p.open("opening the cgroup", filepath.Join(dir, g.joinFile()), unix.O_WRONLY))
 	}
 	return join
 }

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-dev/drover/internal/node/memory"
@@ -496,10 +497,13 @@ func TestParseMounts(t *testing.T) {
 25 21 0:8 / /data rw,nosuid - xfs /dev/vdb rw
 26 21 0:9 / /home/o\134x ro,nosuid master:3 - ext4 /dev/vdc rw
 27 21 0:9 / /hidden/x ro,nosuid - ext4 /dev/vdc rw
-bad line
 `
 	var got []string
-	mounts := visibleMounts(parseMounts(table), []string{"/hidden"})
+	infos, err := mountinfo.GetMountsFromReader(strings.NewReader(table), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	mounts := visibleMounts(uncoveredMounts(infos), []string{"/hidden"})
 	for _, m := range mounts {
 		got = append(got, fmt.Sprintf("%s %s %s %v", m.id, m.point, m.fsType, m.readOnly()))
 	}

@@ -201,7 +201,7 @@ func (r *Runtime) hostLayers(user bool) (layers []layer, reading int) {
 		return r.layersKnown, r.mountsRead
 	}
 	r.mountsRead++
-	mounts, err := readMounts("/proc/self/mountinfo")
+	mounts, err := readMounts()
 	if err != nil {
 		return r.layersKnown, r.mountsRead
 	}

@@ -6,10 +6,11 @@ package host
 
 import (
 	"fmt"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/moby/sys/mountinfo"
 )
 
 // hostMount is a line of /proc/self/mountinfo.
@@ -21,61 +22,23 @@ type hostMount struct {
 	superOptions string
 }
 
-// readMounts returns what is mounted, in the order in which it was. Of several mounts at one place the last one is seen, the
-// others are left out.
-func readMounts(path string) ([]hostMount, error) {
-	b, err := os.ReadFile(path)
+// readMounts returns the visible mounts of this process, in mount order.
+func readMounts() ([]hostMount, error) {
+	table, err := mountinfo.GetMounts(nil)
 	if err != nil {
-		return nil, fmt.Errorf("reading the table of mounts: %w", err)
+		return nil, fmt.Errorf("reading the mount table: %w", err)
 	}
-	return parseMounts(string(b)), nil
+	return uncoveredMounts(table), nil
 }
 
-func parseMounts(text string) (mounts []hostMount) {
-	for line := range strings.Lines(text) {
-		m, ok := parseMount(strings.TrimSuffix(line, "\n"))
-		if !ok {
-			continue
-		}
-		mounts = slices.DeleteFunc(mounts, func(o hostMount) bool {
-			return o.point == m.point || m.point != "/" && strings.HasPrefix(o.point, m.point+"/")
-		})
+// uncoveredMounts leaves out the mounts that a later one covers.
+func uncoveredMounts(table []*mountinfo.Info) (mounts []hostMount) {
+	for _, info := range table {
+		m := hostMount{id: strconv.Itoa(info.ID), point: info.Mountpoint, options: info.Options, fsType: info.FSType, superOptions: info.VFSOptions}
+		mounts = slices.DeleteFunc(mounts, func(o hostMount) bool { return o.point == m.point || m.point != "/" && isBelow(o.point, m.point) })
 		mounts = append(mounts, m)
 	}
 	return mounts
-}
-
-// parseMount reads a line: "36 35 98:0 /root /point rw,noatime shared:1 - ext3 /dev/root rw,errors=continue".
-func parseMount(line string) (m hostMount, ok bool) {
-	before, after, ok := strings.Cut(line, " - ")
-	fields, rest := strings.Fields(before), strings.Fields(after)
-	if !ok || len(fields) < 6 || len(rest) < 1 {
-		return m, false
-	}
-	m = hostMount{id: fields[0], point: unescapeMount(fields[4]), options: fields[5], fsType: rest[0]}
-	if len(rest) > 2 {
-		m.superOptions = rest[2]
-	}
-	return m, true
-}
-
-// unescapeMount undoes the octal escapes of the mount table.
-func unescapeMount(s string) string {
-	if !strings.Contains(s, `\`) {
-		return s
-	}
-	var b strings.Builder
-	for i := 0; i < len(s); i++ {
-		if s[i] == '\\' && i+3 < len(s) {
-			if n, err := strconv.ParseUint(s[i+1:i+4], 8, 8); err == nil {
-				b.WriteByte(byte(n))
-				i += 3
-				continue
-			}
-		}
-		b.WriteByte(s[i])
-	}
-	return b.String()
 }
 
 func (m *hostMount) readOnly() bool {

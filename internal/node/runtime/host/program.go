@@ -212,9 +212,7 @@ func (p *plan) signals() {
 
 // cgroupFiles adds the opening of the container's cgroups and returns the registers of those to join.
 func (p *plan) cgroupFiles(g cgroup) (join []int) {
-	for _, dir := range g.sortedDirs() {
-		join = append(join, p.open("opening the cgroup", filepath.Join(dir, "cgroup.procs"), unix.O_WRONLY))
-	}
+	join = p.joinFiles(g)
 	if f := g.oomFile(); f != "" {
 		p.openAs("opening the cgroup", f, unix.O_RDONLY, spawner.RegOOM)
 	}

@@ -52,8 +52,6 @@ type Config struct {
 	// CgroupParent is the cgroup in which those of the containers are made. Nobody else may use it. "": "drover-" and
 	// something that is unique to Dir.
 	CgroupParent string
-	// Accounting gives every container cgroups for Stats, even if it has no limits. It costs 0.1 to 0.5 ms a container.
-	Accounting bool
 	// LockTimeout is how long New waits for an earlier Runtime on Dir that is just coming to its end; 0: 10 s.
 	LockTimeout time.Duration
 	// KillGrace is how long a command may take to vanish after SIGKILL before Remove kills its init as well; 0: 5 s.
@@ -109,7 +107,7 @@ type Runtime struct {
 	hidden    []string
 	bootID    string
 	lock      *os.File
-	cgroups   *cgroups
+	cgroups   *hierarchies
 
 	uid, gid      int
 	groups        []int
@@ -566,15 +564,6 @@ func (r *Runtime) Signal(id string, sig unix.Signal) error {
 		return fmt.Errorf("sending signal %d to container %q: %w", int(sig), id, err)
 	}
 	return nil
-}
-
-// Stats returns what a container uses, as far as it has cgroups that count it; see Config.Accounting.
-func (r *Runtime) Stats(id string) (Stats, error) {
-	c, err := r.lookup(id)
-	if err != nil {
-		return Stats{}, fmt.Errorf("reading statistics of container %q: %w", id, err)
-	}
-	return c.rec.Cgroup.stats(), nil
 }
 
 // killSession kills the processes of the session that leader began.

@@ -166,9 +166,6 @@ func TestUnknownContainers(t *testing.T) {
 	if _, err := w.Exec(context.Background(), "x", runtime.Exec{Args: []string{"true"}}); !errors.Is(err, runtime.ErrNotFound) {
 		t.Errorf("exec: %v", err)
 	}
-	if _, err := w.Stats("x"); !errors.Is(err, runtime.ErrNotFound) {
-		t.Errorf("stats: %v", err)
-	}
 	if err := w.Remove(context.Background(), "x"); err != nil {
 		t.Errorf("remove: %v", err)
 	}

@@ -52,7 +52,7 @@ const startAttempts = 10
 // tryStart does what Start does once. again tells that it has failed in a world that is another one by now, and that nothing is left.
 func (r *Runtime) tryStart(ctx context.Context, s runtime.Spec) (st runtime.Status, again bool, err error) {
 	c := r.newContainer(record{Spec: s, BootID: r.bootID, Isolation: r.isolation, UserNamespace: r.userNamespace})
-	c.rec.Cgroup = r.cgroups.wanted(s.ID, s.Limits, !c.rec.pidNamespace(), r.cfg.Accounting)
+	c.rec.Cgroup = r.cgroups.wanted(s.ID, s.Limits, !c.rec.pidNamespace())
 	r.mu.Lock()
 	if r.containers[s.ID] != nil {
 		r.mu.Unlock()
@@ -121,7 +121,7 @@ func (r *Runtime) start(ctx context.Context, c *container) error {
 			_ = os.Chown(filepath.Join(c.dir, stdinFile), int(*s.UID), -1)
 		}
 	}
-	if err := c.rec.Cgroup.create(s.Limits); err != nil {
+	if err := c.rec.Cgroup.create(r.cgroups.enforceable(s.Limits)); err != nil {
 		return err
 	}
 	p, err := r.containerPlan(c)

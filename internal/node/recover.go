@@ -17,6 +17,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/drover-dev/drover/internal/node/fstree"
 	"github.com/drover-dev/drover/internal/node/logs"
 	"github.com/drover-dev/drover/internal/node/podlife"
 	"github.com/drover-dev/drover/internal/node/runtime"
@@ -181,22 +182,23 @@ func (n *Node) sweepFiles(ctx context.Context) {
 }
 
 func (n *Node) sweepLogs() {
-	known := map[string]bool{}
-	for _, obj := range n.informer.GetStore().List() {
-		pod := obj.(*corev1.Pod)
-		known[logs.PodDirName(pod.Namespace, pod.Name, string(pod.UID))] = true
-	}
 	entries, err := os.ReadDir(n.logDir)
 	if err != nil {
 		n.log.Warn("Looking for logs did not work", "err", err)
 		return
+	}
+	// Pods are listed after the directories, so that a pod created in between keeps its logs.
+	known := map[string]bool{}
+	for _, obj := range n.informer.GetStore().List() {
+		pod := obj.(*corev1.Pod)
+		known[logs.PodDirName(pod.Namespace, pod.Name, string(pod.UID))] = true
 	}
 	for _, e := range entries {
 		uid, ours := logs.UID(e.Name())
 		if !ours || known[e.Name()] || n.hasWorker(types.UID(uid)) {
 			continue
 		}
-		if err := os.RemoveAll(filepath.Join(n.logDir, e.Name())); err != nil {
+		if err := fstree.Remove(filepath.Join(n.logDir, e.Name())); err != nil {
 			n.log.Warn("Removing the logs of a pod did not work", "err", err)
 		}
 	}

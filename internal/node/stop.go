@@ -5,7 +5,6 @@ package node
 import (
 	"context"
 	"errors"
-	"os"
 	"strings"
 	"sync"
 	"syscall"
@@ -15,6 +14,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/drover-dev/drover/internal/core/job"
+	"github.com/drover-dev/drover/internal/node/fstree"
 	"github.com/drover-dev/drover/internal/node/logs"
 	"github.com/drover-dev/drover/internal/node/podlife"
 	"github.com/drover-dev/drover/internal/node/retain"
@@ -299,7 +299,7 @@ func (n *Node) removeLogs(pod *corev1.Pod) {
 			n.log.Warn("Keeping the logs of a failed pod did not work", "pod", podKey(pod), "err", err)
 		}
 	}
-	if err := os.RemoveAll(logs.PodDir(n.logDir, pod)); err != nil {
+	if err := fstree.Remove(logs.PodDir(n.logDir, pod)); err != nil {
 		n.log.Warn("Removing the logs of a pod did not work", "pod", podKey(pod), "err", err)
 	}
 }

@@ -31,6 +31,8 @@ import (
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/tools/record"
 	"k8s.io/client-go/util/workqueue"
+
+	"github.com/drover-dev/drover/internal/node/fstree"
 )
 
 const (
@@ -457,10 +459,19 @@ func (p *Provisioner) syncVolume(ctx context.Context, name string) error {
 			return err
 		}
 	}
+	// The cache may have missed a change to Retain, or a new claim.
+	if pv, err = api.Get(ctx, name, metav1.GetOptions{}); apierrors.IsNotFound(err) {
+		return nil
+	} else if err != nil {
+		return fmt.Errorf("reading volume %q: %w", name, err)
+	}
+	if now := pv.Spec.ClaimRef; now == nil || now.UID != ref.UID {
+		return nil
+	}
 	if pv.Spec.PersistentVolumeReclaimPolicy != corev1.PersistentVolumeReclaimDelete || !p.madeHere(pv) {
 		return nil
 	}
-	if err := os.RemoveAll(pv.Spec.HostPath.Path); err != nil {
+	if err := fstree.Remove(pv.Spec.HostPath.Path); err != nil {
 		return fmt.Errorf("removing the directory of volume %q: %w", pv.Name, err)
 	}
 	if err := api.Delete(ctx, pv.Name, metav1.DeleteOptions{Preconditions: metav1.NewUIDPreconditions(string(pv.UID))}); err != nil && !apierrors.IsNotFound(err) {

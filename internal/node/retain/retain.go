@@ -21,6 +21,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/drover-dev/drover/internal/node/fstree"
 	"github.com/drover-dev/drover/internal/node/logs"
 	"github.com/drover-dev/drover/internal/node/volume"
 )
@@ -64,9 +65,12 @@ func New(nodeDir string, bounds Bounds) (*Store, error) {
 	}
 	for _, e := range entries {
 		info, err := os.Stat(filepath.Join(s.dir, e.Name(), recordName))
+		if _, ours := logs.UID(e.Name()); !ours || err != nil && !errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
 		if err != nil {
-			// Without its record nobody finds it: the machine has gone down on the way.
-			if err := os.RemoveAll(filepath.Join(s.dir, e.Name())); err != nil {
+			// A crash lost the record, without which the logs cannot be looked up.
+			if err := fstree.Remove(filepath.Join(s.dir, e.Name())); err != nil {
 				return nil, fmt.Errorf("removing half of a retained log: %w", err)
 			}
 			continue
@@ -176,7 +180,7 @@ func (s *Store) trimLocked(now time.Time) error {
 func (s *Store) dropLocked(n int) error {
 	var errs []error
 	for _, k := range s.kept[:n] {
-		errs = append(errs, os.RemoveAll(filepath.Join(s.dir, k.name)))
+		errs = append(errs, fstree.Remove(filepath.Join(s.dir, k.name)))
 		s.bytes -= k.bytes
 	}
 	s.kept = slices.Delete(s.kept, 0, n)

@@ -13,6 +13,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/drover-dev/drover/internal/node/fstree"
 )
 
 // The layout is kubelet's, which programs rely on to notice changes:
@@ -47,6 +49,9 @@ func writeAtomically(dir string, files map[string]file, now time.Time) error {
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
+	if !strings.HasPrefix(old, "..2") || filepath.Base(old) != old {
+		old = "" // not a directory that freshDir created, so not ours to delete
+	}
 	if old != "" && same(filepath.Join(dir, old), files) {
 		return nil
 	}
@@ -55,7 +60,7 @@ func writeAtomically(dir string, files map[string]file, now time.Time) error {
 		return err
 	}
 	if err := writeFiles(filepath.Join(dir, fresh), files); err != nil {
-		return errors.Join(err, os.RemoveAll(filepath.Join(dir, fresh)))
+		return errors.Join(err, fstree.Remove(filepath.Join(dir, fresh)))
 	}
 	tmp := filepath.Join(dir, newDataLink)
 	if err := os.Remove(tmp); err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -71,7 +76,7 @@ func writeAtomically(dir string, files map[string]file, now time.Time) error {
 		return err
 	}
 	if old != "" {
-		return os.RemoveAll(filepath.Join(dir, old))
+		return fstree.Remove(filepath.Join(dir, old))
 	}
 	return nil
 }

@@ -26,6 +26,7 @@ import (
 	"k8s.io/utils/clock"
 
 	"github.com/drover-dev/drover/internal/node/downward"
+	"github.com/drover-dev/drover/internal/node/fstree"
 )
 
 // Objects returns the API objects that volumes are made of.
@@ -179,7 +180,7 @@ func (m *Manager) Cleanup(uid types.UID) error {
 			continue
 		}
 		// A tmpfs must go first: its files are not ours to remove one by one, and what is mounted keeps the directory.
-		if err := errors.Join(unmountBelow(dir), os.RemoveAll(dir)); err != nil {
+		if err := errors.Join(unmountBelow(dir), fstree.Remove(dir)); err != nil {
 			errs = append(errs, fmt.Errorf("removing the files of pod %s: %w", uid, err))
 		}
 	}
@@ -203,7 +204,7 @@ func (m *Manager) CleanupPod(pod *corev1.Pod) error {
 		dirs = dirs[:1]
 	}
 	for _, dir := range dirs {
-		if err := os.RemoveAll(dir); err != nil {
+		if err := fstree.Remove(dir); err != nil {
 			return m.Cleanup(pod.UID) // perhaps something is mounted there after all
 		}
 	}

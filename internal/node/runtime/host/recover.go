@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/drover-dev/drover/internal/node/fstree"
 )
 
 // pruneTimeout is how long New tries to get rid of cgroups that nobody knows.
@@ -39,8 +41,11 @@ func (r *Runtime) recoverOne(ctx context.Context, id string) error {
 	dir := filepath.Join(r.dir, containersDir, id)
 	rec, j, err := readRecord(dir)
 	if errors.Is(err, errNoRecord) {
+		if alive, _ := initLives(dir); alive {
+			return fmt.Errorf("the container is running, but %s is damaged: restore the file or wait for the container to exit", filepath.Join(dir, recordFile))
+		}
 		r.log.Info("Removing what is left of a container that never ran", "container", id)
-		return removeTree(dir)
+		return fstree.Remove(dir)
 	}
 	if err != nil {
 		return err
@@ -109,7 +114,7 @@ func (r *Runtime) prune(ctx context.Context) error {
 	}
 	for _, e := range entries {
 		if r.containers[e.Name()] == nil {
-			errs = append(errs, removeTree(filepath.Join(r.scratch, e.Name())))
+			errs = append(errs, fstree.Remove(filepath.Join(r.scratch, e.Name())))
 		}
 	}
 	known := map[string]bool{}

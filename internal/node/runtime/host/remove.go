@@ -9,12 +9,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
 	"path/filepath"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/drover-dev/drover/internal/node/fstree"
 )
 
 // Remove takes away everything that a container has left, except for its log. One that is still running is killed first. It is
@@ -110,29 +110,8 @@ func removeFolder(dir string) error {
 		}
 	}
 	_ = unix.Unlink(filepath.Join(dir, recordFile))
-	return removeDir(dir)
-}
-
-// removeDir removes dir, which is probably empty. It may be gone already.
-func removeDir(dir string) error {
-	if err := unix.Rmdir(dir); err == nil || errors.Is(err, unix.ENOENT) {
+	if unix.Rmdir(dir) == nil {
 		return nil
 	}
-	return removeTree(dir)
-}
-
-// removeTree removes dir with everything in it. Directories that their owner may not read, like those of an overlay, are
-// made readable.
-func removeTree(dir string) error {
-	err := os.RemoveAll(dir)
-	if err == nil || !errors.Is(err, fs.ErrPermission) {
-		return err
-	}
-	_ = filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
-		if d != nil && d.IsDir() {
-			_ = os.Chmod(path, 0o700)
-		}
-		return nil
-	})
-	return os.RemoveAll(dir)
+	return fstree.Remove(dir)
 }

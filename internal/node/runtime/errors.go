@@ -63,3 +63,9 @@ func (e *StartError) ExitCode() int {
 		return 128
 	}
 }
+
+// IsDiskFull reports whether err is a StartError caused by a full disk or quota.
+func IsDiskFull(err error) bool {
+	e, ok := errors.AsType[*StartError](err)
+	return ok && (e.Errno == syscall.ENOSPC || e.Errno == syscall.EDQUOT)
+}

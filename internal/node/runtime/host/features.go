@@ -128,6 +128,9 @@ func (r *Runtime) tryWorld(user bool, mounts ...runtime.Mount) error {
 			return err
 		}
 		err := errors.Join(r.probe(p), c.removeFiles())
+		if runtime.IsDiskFull(err) {
+			return nil // the namespaces were created, and a full disk must not turn isolation off
+		}
 		if err == nil || attempt == startAttempts || !r.outdated(c, err) {
 			return err
 		}
@@ -177,15 +180,4 @@ func waitReadable(pidfd int) {
 			return
 		}
 	}
-}
-
-// canChangeUser tells whether this process may become any user and group.
-func canChangeUser() bool {
-	header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
-	var data [2]unix.CapUserData
-	if unix.Capget(&header, &data[0]) != nil {
-		return false
-	}
-	need := uint32(1<<unix.CAP_SETUID | 1<<unix.CAP_SETGID | 1<<unix.CAP_SETPCAP)
-	return data[0].Effective&need == need
 }

@@ -5,11 +5,7 @@
 package host
 
 import (
-	"cmp"
 	"fmt"
-	"path/filepath"
-	"slices"
-	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -17,15 +13,14 @@ import (
 	"github.com/drover-dev/drover/internal/node/runtime/host/spawner"
 )
 
-// The world of an isolated container, in the order in which it is made:
+// An isolated container is set up in this order:
 //
-//	its own mount, PID, UTS and IPC namespaces, for an ordinary user in a user namespace
-//	/       an overlay: the host's root, or Spec.Root, below, and an empty directory above that takes all changes
-//	/...    the same for the host's other file systems, as far as they can be overlaid; see layers.go
-//	pivot_root; from here on paths and symbolic links mean the container's
-//	/proc   new; /sys: the host's, read-only; /dev: a small new one
-//	Spec.Mounts
-//	this program's own directories: hidden behind an empty one
+//	mount, PID, UTS and IPC namespaces; for an unprivileged user, inside a user namespace
+//	/       an overlay of the host's root, or Spec.Root, whose upper directory takes all changes
+//	/...    the same for the host's other file systems, where possible; see layers.go
+//	pivot_root; from here on, paths and symbolic links resolve inside the container
+//	/proc   new; /sys: the host's, read-only, with the container's own cgroups; /dev: a minimal one
+//	Spec.Mounts and the covers of hidden paths; see targets.go
 
 const (
 	rootDir  = "root"  // where roots are put together; empty on the host
@@ -33,8 +28,6 @@ const (
 )
 
 const sizeofMountAttr = 32
-
-var attrReadOnly = unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY}
 
 // namespaces returns the clone flags for an isolated container.
 func (rec *record) namespaces() uint64 {
@@ -69,13 +62,17 @@ func (r *Runtime) isolate(p *plan, c *container) error {
 	}
 	if s.HostIPC {
 		shm = p.clone("/dev/shm", "/dev/shm", false)
+		p.restrict("/dev/shm", shm, unix.MOUNT_ATTR_NODEV)
 	}
 	nodes := p.cloneDevices(c.rec.UserNamespace)
-	targets, err := p.cloneMounts(s.Mounts)
+	p.makeScratch(c)
+	view, err := r.viewOf(c)
 	if err != nil {
 		return err
 	}
-	hidden := p.cloneHidden(r.hiddenFor(s), filepath.Join(r.dir, emptyDir))
+	p.cloneTargets(view.targets, c)
+	groups := p.cloneCgroups(c.rec.Cgroup, r.cgroups.points)
+	p.confineLogDir(s)
 
 	overlays := r.makeRoot(p, c)
 	p.setup.Do("changing to the new root", unix.SYS_CHDIR, p.str(r.rootPoint))
@@ -88,30 +85,9 @@ func (r *Runtime) isolate(p *plan, c *container) error {
 	p.setup.Do("changing to the new root", unix.SYS_CHDIR, p.str("/"))
 	p.move("/sys", sys, "/sys")
 	p.mountDev(s, nodes, shm, c.rec.UserNamespace)
-	if s.Dir != "" {
-		p.mkdirs("making the working directory "+s.Dir, s.Dir, 0)
-	}
-	if s.ReadOnlyRoot {
-		for _, t := range targets {
-			p.makePlace(t)
-		}
-		for _, point := range overlays {
-			op := p.setup.Do("making "+point+" read-only", unix.SYS_MOUNT_SETATTR, cwd, p.str(point), zero, p.attr(attrReadOnly), num(sizeofMountAttr))
-			if point != "/" { // may have been left out
-				op.Ignore(uintptr(unix.ENOENT)).Ignore(uintptr(unix.EINVAL))
-			}
-		}
-	}
-	for _, t := range targets {
-		p.makePlace(t)
-		p.move(t.mount.Source+" at "+t.mount.Target, t.reg, t.mount.Target)
-	}
-	if slices.ContainsFunc(targets, func(t target) bool { return isBelow(s.Dir, t.mount.Target) }) {
-		p.mkdirs("making the working directory "+s.Dir, s.Dir, unix.EROFS) // in a volume that may be written to
-	}
-	for _, h := range hidden {
-		p.moveIfThere("hiding "+h.path, h.reg, h.path)
-	}
+	p.mountCgroups(groups, s.Limits)
+	p.maskKernelFiles(s)
+	p.withoutProcLinks(func() { p.mountTargets(view, s, overlays) })
 	p.names(s)
 	return nil
 }
@@ -147,10 +123,24 @@ func (p *plan) clone(what, path string, recursive bool) int {
 	return reg
 }
 
-// readOnly makes a copy and all below it read-only.
-func (p *plan) readOnly(what string, reg int) {
-	p.setup.Do("making "+what+" read-only", unix.SYS_MOUNT_SETATTR, regValue(reg), p.str(""),
-		num(unix.AT_EMPTY_PATH|unix.AT_RECURSIVE), p.attr(attrReadOnly), num(sizeofMountAttr))
+// readOnly makes a cloned mount and its submounts read-only.
+func (p *plan) readOnly(what string, reg int) { p.restrict(what, reg, unix.MOUNT_ATTR_RDONLY) }
+
+// restrict sets mount attributes on a cloned mount and its submounts.
+func (p *plan) restrict(what string, reg int, attrs uint64) {
+	p.setup.Do("setting mount options of "+what, unix.SYS_MOUNT_SETATTR, regValue(reg), p.str(""),
+		num(unix.AT_EMPTY_PATH|unix.AT_RECURSIVE), p.attr(unix.MountAttr{Attr_set: attrs}), num(sizeofMountAttr))
+}
+
+// restrictPath sets mount attributes on the mount at path alone.
+func (p *plan) restrictPath(path string, attrs uint64) spawner.Op {
+	return p.setup.Do("setting mount options of "+path, unix.SYS_MOUNT_SETATTR, cwd, p.str(path), zero,
+		p.attr(unix.MountAttr{Attr_set: attrs}), num(sizeofMountAttr))
+}
+
+// bindPath mounts source at target, both inside the container.
+func (p *plan) bindPath(source, target string) spawner.Op {
+	return p.setup.Do("mounting "+target, unix.SYS_MOUNT, p.str(source), p.str(target), zero, num(unix.MS_BIND|unix.MS_REC), zero)
 }
 
 func (p *plan) attr(a unix.MountAttr) spawner.Arg {
@@ -178,23 +168,11 @@ func (p *plan) mount(what, fsType, target string, flags uintptr, options string)
 	p.setup.Do("mounting "+what, unix.SYS_MOUNT, p.str(fsType), p.str(target), p.str(fsType), spawner.N(flags), p.str(options))
 }
 
-// mountProc adds /proc. What in it changes the machine is read-only, except for a container that may do everything anyway.
 func (p *plan) mountProc(s *runtime.Spec, host int) {
 	if s.HostPID {
 		p.move("/proc", host, "/proc")
 	} else {
 		p.mount("/proc", "proc", "/proc", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, "")
-	}
-	if s.CapabilityMask()&(1<<unix.CAP_SYS_ADMIN) != 0 {
-		return
-	}
-	for _, path := range []string{"/proc/sys", "/proc/sysrq-trigger"} {
-		if !fileExists(path) {
-			continue // the kernel was built without it
-		}
-		reg := p.clone(path, path, false)
-		p.readOnly(path, reg)
-		p.move(path, reg, path)
 	}
 }
 
@@ -227,6 +205,10 @@ func (p *plan) mountDev(s *runtime.Spec, nodes []int, shm int, userNamespace boo
 			continue
 		}
 		p.setup.Do(step, unix.SYS_MKNODAT, cwd, p.str(path), num(unix.S_IFCHR|0o666), spawner.N(unix.Mkdev(d.major, d.minor)))
+		p.bindPath(path, path) // its own mount, which the nodev below does not affect
+	}
+	if !s.Privileged {
+		p.restrictPath("/dev", unix.MOUNT_ATTR_NODEV)
 	}
 	for _, l := range devLinks {
 		p.setup.Do(step, unix.SYS_SYMLINKAT, p.str(l.to), cwd, p.str("/dev/"+l.name))
@@ -251,73 +233,6 @@ var devLinks = []struct{ name, to string }{
 	{"stdout", "/proc/self/fd/1"},
 	{"stderr", "/proc/self/fd/2"},
 	{"ptmx", "pts/ptmx"},
-}
-
-// target is one of a Spec's mounts on its way from the host to its place.
-type target struct {
-	mount runtime.Mount
-	reg   int
-	isDir bool
-}
-
-// cloneMounts takes hold of the sources of mounts and returns them in the order in which they have to be mounted: what lies
-// in another one comes after it.
-func (p *plan) cloneMounts(mounts []runtime.Mount) (targets []target, err error) {
-	for _, m := range mounts {
-		m.Target = filepath.Clean(m.Target)
-		isDir, err := stat(m.Source)
-		if err != nil {
-			return nil, fmt.Errorf("mounting %s at %s: %w", m.Source, m.Target, err)
-		}
-		t := target{mount: m, isDir: isDir, reg: p.clone(m.Source, m.Source, true)}
-		if m.ReadOnly {
-			p.readOnly(m.Source, t.reg)
-		}
-		targets = append(targets, t)
-	}
-	slices.SortStableFunc(targets, func(a, b target) int {
-		return cmp.Compare(strings.Count(a.mount.Target, "/"), strings.Count(b.mount.Target, "/"))
-	})
-	return targets, nil
-}
-
-// makePlace adds the making of what is missing where t is to be mounted.
-func (p *plan) makePlace(t target) {
-	step := "making a place for the mount at " + t.mount.Target
-	if t.isDir {
-		p.mkdirs(step, t.mount.Target, 0)
-	} else {
-		p.mkdirs(step, filepath.Dir(t.mount.Target), 0)
-		p.setup.Do(step, unix.SYS_MKNODAT, cwd, p.str(t.mount.Target), num(unix.S_IFREG|0o644), zero).Ignore(uintptr(unix.EEXIST))
-	}
-}
-
-type hiding struct {
-	path string
-	reg  int
-}
-
-func (p *plan) cloneHidden(paths []string, empty string) (list []hiding) {
-	for _, path := range paths {
-		reg := p.clone("an empty directory", empty, false)
-		p.readOnly("an empty directory", reg)
-		list = append(list, hiding{path, reg})
-	}
-	return list
-}
-
-// hiddenFor returns the directories to hide, by their names in the container.
-func (r *Runtime) hiddenFor(s *runtime.Spec) (paths []string) {
-	for _, h := range r.hidden {
-		if s.Root == "" {
-			paths = append(paths, h)
-			continue
-		}
-		if root := filepath.Clean(s.Root); isBelow(h, root) && h != root {
-			paths = append(paths, "/"+strings.Trim(strings.TrimPrefix(h, root), "/"))
-		}
-	}
-	return paths
 }
 
 func (p *plan) names(s *runtime.Spec) {

@@ -49,7 +49,6 @@ const (
 // that can be written to, by their names in the container.
 func (r *Runtime) makeRoot(p *plan, c *container) (writable []string) {
 	s := &c.rec.Spec
-	p.makeScratch(c)
 	layers, reading := r.hostLayers(c.rec.UserNamespace)
 	c.layersOf = reading
 	if s.Root != "" {
@@ -141,7 +140,7 @@ func (p *plan) bind(l layer, target string, makePlace bool) {
 	reg := p.register()
 	p.setup.Do("taking "+l.path+" from the host", unix.SYS_OPEN_TREE, cwd, p.str(l.path), num(flags)).Save(reg).
 		Ignore(uintptr(unix.ENOENT)).Ignore(uintptr(unix.ENOTDIR)).Skip(3)
-	p.readOnly(l.path, reg)
+	p.restrict(l.path, reg, unix.MOUNT_ATTR_RDONLY|unix.MOUNT_ATTR_NODEV)
 	p.moveIfThere("mounting "+l.path, reg, target)
 }
 
@@ -160,7 +159,11 @@ func (p *plan) overlay(c *container, lower, places, target, suffix string) {
 		p.setup.Do(step, unix.SYS_FCHOWNAT, cwd, p.str(upper), spawner.N(st.Uid), spawner.N(st.Gid), zero)
 	}
 	p.setup.Do(step, unix.SYS_MKDIRAT, cwd, p.str(work), num(0o700))
-	op := p.setup.Do(step, unix.SYS_MOUNT, p.str("overlay"), p.str(target), p.str("overlay"), zero,
+	flags := unix.MS_NODEV
+	if c.rec.Spec.Privileged {
+		flags = 0
+	}
+	op := p.setup.Do(step, unix.SYS_MOUNT, p.str("overlay"), p.str(target), p.str("overlay"), num(flags),
 		p.str(overlayOptions(lower, places, upper, work, c.rec.UserNamespace)))
 	if suffix != "" {
 		op.Ignore(uintptr(unix.ENOENT)).Ignore(uintptr(unix.ENOTDIR))
@@ -352,6 +355,6 @@ func (r *Runtime) overlayableLocked(mountID, path string, user bool) bool {
 	p.makeScratch(c)
 	p.overlay(c, path, "", r.rootPoint, "")
 	err := r.probe(p)
-	r.overlayable[key] = errors.Join(err, c.removeFiles()) == nil
+	r.overlayable[key] = errors.Join(err, c.removeFiles()) == nil || runtime.IsDiskFull(err)
 	return r.overlayable[key]
 }

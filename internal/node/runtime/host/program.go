@@ -21,13 +21,14 @@ import (
 
 // plan is what a fork will do: three sequences of system calls and what they refer to. See spawner.Header.
 type plan struct {
-	flags   uint64 // of clone
-	image   *spawner.Image
-	setup   spawner.Program
-	command spawner.Program
-	after   spawner.Program
-	nextReg int
-	free    []int // registers below nextReg that hold nothing any more
+	flags    uint64 // of clone
+	image    *spawner.Image
+	setup    spawner.Program
+	command  spawner.Program
+	after    spawner.Program
+	execPipe int // register of a pipe that the command holds open until its exec
+	nextReg  int
+	free     []int // registers below nextReg that hold nothing any more
 }
 
 func newPlan() *plan {
@@ -123,7 +124,6 @@ func (r *Runtime) containerPlan(c *container) (*plan, error) {
 	} else {
 		stdio = [3]int{stdin, p.pipe(s, spawner.RegOut), p.pipe(s, spawner.RegErr)}
 	}
-	r.commandSteps(p, &c.rec, groups, stdio, s.Dir)
 	closing := append(slices.Clone(groups), null)
 	if !s.TTY {
 		closing = append(closing, stdio[:]...)
@@ -131,6 +131,10 @@ func (r *Runtime) containerPlan(c *container) (*plan, error) {
 	p.close(closing)
 	if c.rec.pidNamespace() {
 		p.showCommandAsFirst()
+	}
+	r.commandSteps(p, &c.rec, groups, stdio, s.Dir)
+	if c.rec.Isolation == runtime.Full {
+		r.confineInit(p, &c.rec)
 	}
 	p.setArguments(s.Args, s.Env)
 	return p, nil
@@ -147,6 +151,7 @@ func (p *plan) showCommandAsFirst() {
 	p.setup.Do(step, unix.SYS_PIPE2, spawner.Ptr(ends), num(unix.O_CLOEXEC))
 	p.setup.Load(step, ends, reader)
 	p.setup.Load(step, ends+4, writer)
+	p.execPipe = writer
 	p.close([]int{writer})
 	p.after.Do(step, unix.SYS_READ, regValue(reader), spawner.Ptr(ends), num(1))
 	p.close([]int{reader})
@@ -189,6 +194,7 @@ func (p *plan) logFile(s *runtime.Spec) {
 	}
 	p.image.Header.LogNames = p.image.Vector(names)
 	p.image.Header.LogMaxBytes = s.LogMaxBytes
+	p.image.Header.LogMinFree = s.LogMinFree
 }
 
 // passedOn are the signals that an init hands on to its command: all but those by which the kernel tells a process what it has
@@ -281,6 +287,9 @@ func (r *Runtime) commandSteps(p *plan, rec *record, groups []int, stdio [3]int,
 	c.Do("setting the file mode mask", unix.SYS_UMASK, num(0o022))
 	if r.uid == 0 && !rec.UserNamespace {
 		p.writeOOMScore(s.OOMScoreAdj)
+	}
+	if rec.Isolation == runtime.Full {
+		r.confineCommand(p, rec)
 	}
 	if dir == "" {
 		dir = "/"

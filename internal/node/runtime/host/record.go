@@ -65,6 +65,11 @@ func writeRecord(dir string, rec *record) error {
 	if err != nil {
 		return fmt.Errorf("storing container %q: %w", rec.Spec.ID, err)
 	}
+	// Pad the line until the journal fits into its last block, so that the exit code can be recorded on a full disk.
+	const blockSize, journalSize = 1024, 192
+	if free := blockSize - len(b)%blockSize; free < journalSize {
+		b = append(b, bytes.Repeat([]byte{' '}, free)...)
+	}
 	if err := os.WriteFile(filepath.Join(dir, recordFile), append(b, '\n'), 0o600); err != nil {
 		return fmt.Errorf("storing container %q: %w", rec.Spec.ID, err)
 	}

@@ -164,7 +164,7 @@ func TestWhatNeverRanIsClearedAway(t *testing.T) {
 	w := newWorld(t, Config{})
 	w.output("keep", "true")
 	rec := record{Spec: w.shell("unborn", "true"), BootID: w.bootID, Isolation: w.isolation}
-	rec.Cgroup = w.cgroups.wanted("unborn", runtime.Limits{MemoryBytes: 1 << 30}, false, false)
+	rec.Cgroup = w.cgroups.wanted("unborn", runtime.Limits{MemoryBytes: 1 << 30}, false)
 	w.close()
 	folder := func(id, text string) {
 		dir := filepath.Join(w.cfg.Dir, containersDir, id)

@@ -39,8 +39,8 @@ type Config struct {
 	Dir string
 	// ScratchDir is where what containers write to their root goes; it must not be on an overlay itself. "": below Dir.
 	ScratchDir string
-	// Hide are further directories of the host that containers are not to see, besides Dir and ScratchDir. Mounts of what
-	// is in them work nevertheless.
+	// Hide lists host files and directories that appear empty in every container, in addition to Dir and ScratchDir. A Mount can
+	// still expose their contents.
 	Hide []string
 	// Places are directories at which many containers have something mounted. They are made once, in MemoryDir, and found there by
 	// each container that needs one, where it would have to make them in its own root.
@@ -72,7 +72,7 @@ func (c *Config) Validate() error {
 	}
 	for _, dir := range c.Hide {
 		if !filepath.IsAbs(dir) || filepath.Clean(dir) == "/" {
-			errs = append(errs, fmt.Errorf("directory to hide %q: not an absolute path below /", dir))
+			errs = append(errs, fmt.Errorf("path to hide %q: not an absolute path below /", dir))
 		}
 	}
 	for _, place := range c.Places {
@@ -111,7 +111,8 @@ type Runtime struct {
 
 	uid, gid      int
 	groups        []int
-	privileged    bool // may become any user
+	capabilities  uint64 // of this process
+	privileged    bool   // may become any user
 	isolation     runtime.Isolation
 	userNamespace bool
 	features      runtime.Features
@@ -184,7 +185,8 @@ func New(cfg Config) (_ *Runtime, err error) {
 		return nil, err
 	}
 	r.groups, _ = os.Getgroups()
-	r.privileged = canChangeUser()
+	r.capabilities = ownCapabilities()
+	r.privileged = r.capabilities&changeUser == changeUser
 	r.cgroups = findCgroups(r.cgroupParent(), r.uid == 0)
 	if r.trash, err = newTrash(filepath.Join(r.dir, trashDir), r.log); err != nil {
 		return nil, err

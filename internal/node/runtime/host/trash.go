@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"sync"
+	"syscall"
 	"time"
 )
 
@@ -72,6 +73,8 @@ func (t *trash) put(path string) error {
 	at := filepath.Join(t.dir, strconv.FormatInt(now.UnixNano(), 36)+"."+strconv.FormatUint(t.seen, 36))
 	if err := os.Rename(path, at); errors.Is(err, os.ErrNotExist) {
 		return nil // it is gone already
+	} else if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+		return removeFolder(path)
 	} else if err != nil {
 		return fmt.Errorf("putting it away: %w", err)
 	}

@@ -111,10 +111,7 @@ func child() {
 	if h.Flags&(FlagExec|FlagPIDOne) == 0 {
 		recordMain()
 	}
-	if !run(h.After, PhaseAfter) {
-		// Nothing that the command needs is done there.
-		state.failedErrno = 0
-	}
+	run(h.After, PhaseAfter)
 	state.reply.Kind = ReplyReady
 	if h.Flags&FlagExec != 0 {
 		send(state.regs[RegControl], int(state.regs[RegMaster]))
@@ -171,6 +168,7 @@ func run(s Span, phase uintptr) bool {
 		case errno == 0:
 		case errno == uintptr(o.Ignore[0]), errno == uintptr(o.Ignore[1]):
 			i += uint64(o.Skip)
+		case phase == PhaseAfter: // the command is running, and the remaining steps drop privileges
 		default:
 			state.failedPhase, state.failedStep, state.failedErrno = phase, uintptr(i), errno
 			return false

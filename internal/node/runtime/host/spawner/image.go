@@ -18,7 +18,7 @@ type Header struct {
 	Flags uint64
 
 	// Setup runs in the fork, Command in the process that will be the command, After in the fork again once the command
-	// runs, each in its order until a call does not work.
+	// runs. Setup and Command stop at the first call that fails.
 	Setup, Command, After Span
 
 	Paths Vector // the files to try to execute, in order
@@ -29,6 +29,7 @@ type Header struct {
 	// the directory in RegLogDir.
 	LogNames    Vector
 	LogMaxBytes int64 // 0: never rotate
+	LogMinFree  int64 // bytes that the log leaves free on its file system
 
 	PIDText Ref // where a step of Setup puts the name of /proc/self: the process id in the namespace of the other side
 	Kill    Ref // the path of this process's list of children, or 0

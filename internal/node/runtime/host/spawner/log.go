@@ -19,6 +19,8 @@ const (
 	bufferSize = 64 << 10
 	prefixSize = len("2006-01-02T15:04:05.000000000Z stdout F ")
 	maxPieces  = 512
+	// diskCheckBytes is how much log is written between checks of free space.
+	diskCheckBytes = 256 << 10
 )
 
 //go:norace
@@ -221,6 +223,10 @@ func add(base, size uintptr) {
 //go:norace
 //go:nocheckptr
 func commit() {
+	if diskIsLow() {
+		state.logLost += state.nBytes
+		state.nBytes = 0
+	}
 	first := 0
 	for state.regs[RegLog] != none && state.nBytes > 0 {
 		n, errno := sys(syscall.SYS_WRITEV, state.regs[RegLog], uintptr(unsafe.Pointer(&state.pieces[first&(maxPieces-1)])), uintptr(state.nPieces-first))
@@ -246,6 +252,23 @@ func commit() {
 		}
 	}
 	state.nPieces, state.nBytes = 0, 0
+}
+
+// diskIsLow reports whether the pending pieces must be dropped to keep Header.LogMinFree.
+//
+//go:norace
+//go:nocheckptr
+func diskIsLow() bool {
+	state.logUnchecked += state.nBytes
+	if state.logUnchecked < diskCheckBytes {
+		return false
+	}
+	_, errno := sys(syscall.SYS_FSTATFS, state.regs[RegLog], uintptr(unsafe.Pointer(&state.disk)), 0)
+	if errno == 0 && int64(state.disk.Bavail)*state.disk.Bsize < header().LogMinFree {
+		return true
+	}
+	state.logUnchecked = 0
+	return false
 }
 
 // rotateIfDue renames the log file and its predecessors and begins a new one, if what is to be written would make it too large.

@@ -34,7 +34,7 @@ import (
 const Env = "_DROVER_SPAWNER"
 
 // Version changes with every change of the messages below.
-const Version = "2"
+const Version = "3"
 
 // Descriptors of a spawner. Name is what it and the containers' inits are called in a process list.
 const (

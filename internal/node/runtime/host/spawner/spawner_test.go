@@ -76,7 +76,7 @@ func TestTheForkCallsNothingOfTheRuntime(t *testing.T) {
 	if out, err := exec.Command(tool, append(args, ".")...).CombinedOutput(); err != nil {
 		t.Fatalf("%v:\n%s", err, out)
 	}
-	out, err := exec.Command(tool, "tool", "objdump", "-s", `process/spawner\.`, binary).Output()
+	out, err := exec.Command(tool, "tool", "objdump", "-s", `host/spawner\.`, binary).Output()
 	if err != nil {
 		t.Fatal(err)
 	}

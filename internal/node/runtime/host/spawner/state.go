@@ -4,6 +4,8 @@
 
 package spawner
 
+import "syscall"
+
 // state is all memory that a fork writes to, besides its stack and image. It is one variable so that what is small lies
 // together: each page that is touched costs the fork, and the spawner after it, a copy. There are no pointers in it.
 var state struct {
@@ -35,11 +37,13 @@ var state struct {
 
 	logSize            int64
 	logLost            int64 // bytes that could not be written
+	logUnchecked       int64 // bytes of log since free space was last found sufficient
 	nPieces            int
 	nBytes             int64 // in pieces
 	inputFrom, inputTo int
 	nLine              int
 
+	disk    syscall.Statfs_t
 	handler sigAction
 	iov     ioVec
 	message messageHeader

@@ -17,6 +17,7 @@ import (
 	"k8s.io/utils/clock"
 
 	"github.com/drover-dev/drover/internal/node/image"
+	"github.com/drover-dev/drover/internal/node/machine"
 	"github.com/drover-dev/drover/internal/node/podlife"
 )
 
@@ -86,6 +87,13 @@ type Config struct {
 	// LogMaxBytes is the size at which a log is rotated, LogMaxFiles how many files are kept of it. Default: 32 MiB and 8.
 	LogMaxBytes int64
 	LogMaxFiles int
+	// LogTotalBytes caps the logs of all pods together. One container gets at most a quarter of it. Default: a tenth of the file system,
+	// at most 10 GiB.
+	LogTotalBytes int64
+	// PIDLimit caps the processes and threads of each container. Default: half of the machine's limit. Negative: no limit.
+	PIDLimit int64
+	// Measure returns the machine's free resources. Default: the real ones, with the file system of Dir.
+	Measure func() (machine.Usage, error)
 
 	Log   *slog.Logger     // nil: nothing is logged
 	Clock clock.WithTicker // nil: the real one
@@ -129,6 +137,18 @@ func (c Config) withDefaults() (Config, error) {
 	return c, nil
 }
 
+// sizeFor fills in the defaults that depend on the machine.
+func (c *Config) sizeFor(m machine.Facts) {
+	const largestLogTotal, smallestLogFile = 10 << 30, 32 << 10
+	orDefault(&c.LogTotalBytes, min(m.DiskBytes/10, largestLogTotal))
+	orDefault(&c.LogTotalBytes, largestLogTotal) // some file systems report no size
+	c.LogMaxBytes = min(c.LogMaxBytes, max(c.LogTotalBytes/4/int64(c.LogMaxFiles), smallestLogFile))
+	orDefault(&c.PIDLimit, m.PIDs/2)
+	if c.Measure == nil {
+		c.Measure = func() (machine.Usage, error) { return m.Usage(c.Dir) }
+	}
+}
+
 func orDefault[T comparable](field *T, value T) {
 	var zero T
 	if *field == zero {
@@ -169,7 +189,7 @@ func (c Config) Validate() error {
 	if len(c.APIClients) == 0 {
 		bad("nobody may use the node's API: API clients are missing")
 	}
-	if c.MaxPods < 0 || c.StartConcurrency < 0 || c.LogMaxBytes < 0 || c.LogMaxFiles < 0 {
+	if c.MaxPods < 0 || c.StartConcurrency < 0 || c.LogMaxBytes < 0 || c.LogMaxFiles < 0 || c.LogTotalBytes < 0 {
 		bad("max pods, start concurrency and log limits must not be negative")
 	}
 	if err := c.Images.Validate(); err != nil {

@@ -20,6 +20,7 @@ import (
 	"github.com/drover-dev/drover/internal/node/hostfiles"
 	"github.com/drover-dev/drover/internal/node/image"
 	"github.com/drover-dev/drover/internal/node/logs"
+	"github.com/drover-dev/drover/internal/node/machine"
 	"github.com/drover-dev/drover/internal/node/runtime"
 	"github.com/drover-dev/drover/internal/node/volume"
 )
@@ -48,6 +49,7 @@ func (n *Node) containerSpec(ctx context.Context, pod *corev1.Pod, c *corev1.Con
 		LogPath:     logs.Path(logs.PodDir(n.logDir, pod), c.Name, id.attempt),
 		LogMaxBytes: n.cfg.LogMaxBytes,
 		LogMaxFiles: n.cfg.LogMaxFiles,
+		LogMinFree:  machine.DiskThreshold(n.machine.DiskBytes) / 2,
 		Stdin:       c.Stdin,
 		TTY:         c.TTY,
 	}
@@ -79,6 +81,9 @@ func (n *Node) containerSpec(ctx context.Context, pod *corev1.Pod, c *corev1.Con
 	}
 	spec.Env = vars.List()
 	spec.Args = img.Command(vars.Expand(c.Command), vars.Expand(c.Args))
+	if err := vars.Err(); err != nil {
+		return spec, err
+	}
 
 	mounts, err := volumes.Mounts(c, vars.ExpandStrict)
 	if err != nil {
@@ -218,7 +223,7 @@ func (n *Node) setUser(spec *runtime.Spec, pod *corev1.Pod, c *corev1.Container,
 			}
 		}
 		if isTrue(sc.Privileged) {
-			spec.DropCapabilities, spec.AddCapabilities = nil, []string{"ALL"}
+			spec.Privileged, spec.DropCapabilities, spec.AddCapabilities = true, nil, []string{"ALL"}
 		}
 	}
 	if spec.UID != nil && spec.GID == nil {
@@ -278,7 +283,8 @@ const (
 	oomGuaranteed = -997
 	oomBestEffort = 1000
 
-	nodeCritical = 2_000_001_000 // the priority of the class system-node-critical
+	systemCritical = 2_000_000_000 // pods from this priority on are not evicted under node pressure
+	nodeCritical   = 2_000_001_000 // the priority of the class system-node-critical
 )
 
 // oomScore returns the score of a container on a machine with so much memory. Between the two classes it falls with the share of the

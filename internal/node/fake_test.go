@@ -26,6 +26,7 @@ import (
 	"k8s.io/client-go/kubernetes/fake"
 	ktesting "k8s.io/client-go/testing"
 
+	"github.com/drover-dev/drover/internal/node/machine"
 	"github.com/drover-dev/drover/internal/node/runtime"
 )
 
@@ -261,6 +262,7 @@ func inWorld(t *testing.T, edit func(*world), test func(w *world)) {
 			Name: "n", Dir: dir, FilesDir: filepath.Join(dir, "files"), APIClients: []string{"x"},
 			Heartbeat:    time.Hour, // a renewal is slow in the API server of tests
 			RoutineAfter: -1,
+			Measure:      func() (machine.Usage, error) { return diskWithFree(50 << 30), nil },
 		}}
 		numberVersions(w.client)
 		if edit != nil {

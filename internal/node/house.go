@@ -2,10 +2,7 @@
 
 package node
 
-import (
-	"context"
-	"time"
-)
+import "context"
 
 // keepHouse measures from time to time what the machine has left and what pods use of it.
 func (n *Node) keepHouse(ctx context.Context) {
@@ -17,6 +14,7 @@ func (n *Node) keepHouse(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-ticker.C():
+		case <-n.statusChanged:
 		}
 		now := n.clock.Now()
 		always := now.Sub(reported) >= n.cfg.StatusReport
@@ -27,20 +25,11 @@ func (n *Node) keepHouse(ctx context.Context) {
 		}
 		n.checkStorage(ctx)
 		if now.Sub(swept) >= sweepEvery {
-			n.trimRetained(now)
+			if err := n.retained.Trim(now); err != nil {
+				n.log.Warn("Failed to remove expired logs of deleted pods", "err", err)
+			}
 			n.sweepFiles(ctx)
 			swept = now
 		}
-	}
-}
-
-// trimRetained removes logs of pods that are gone, as far as they are old or the disk is needed.
-func (n *Node) trimRetained(now time.Time) {
-	usage, err := n.machine.Usage(n.cfg.Dir)
-	if err == nil {
-		err = n.retained.Trim(now, usage.DiskPressure())
-	}
-	if err != nil {
-		n.log.Warn("Clearing the logs of pods that are gone did not work", "err", err)
 	}
 }

@@ -68,7 +68,8 @@ type Node struct {
 	informer        cache.SharedIndexInformer
 	listener        net.Listener // of the node's API; nil without one
 	ready           chan struct{}
-	began           time.Time // of Run
+	statusChanged   chan struct{} // requests a status report
+	began           time.Time     // of Run
 
 	tasks sync.WaitGroup // everything that Run has started
 
@@ -79,9 +80,6 @@ type Node struct {
 	found    map[types.UID][]runtime.Status
 	node     *corev1.Node // as the API server has it
 }
-
-// retained bounds the logs of failed pods that are gone.
-var retained = retain.Bounds{Pods: 500, Bytes: 1 << 30, Age: 7 * 24 * time.Hour}
 
 // New returns a node that does nothing yet. It listens already, so that its port is known. serving has the certificate of the node's API
 // and the authorities of its clients' certificates; without it (nil) the node serves no API, and logs and exec do not work.
@@ -95,17 +93,18 @@ func New(cfg Config, client kubernetes.Interface, rt runtime.Runtime, serving *t
 	}
 	n := &Node{
 		cfg: cfg, client: client, rt: rt, clock: cfg.Clock, log: cfg.Log.With("node", cfg.Name),
-		podsDir:    filepath.Join(cfg.Dir, "pods"),
-		logDir:     filepath.Join(cfg.Dir, "logs"),
-		features:   rt.Features(),
-		serviceEnv: serviceEnv(cfg.APIServer),
-		images:     append(append(image.Table(nil), cfg.Images...), image.Defaults()...),
-		prepares:   newTickets(cfg.StartConcurrency),
-		starts:     newTickets(cfg.StartConcurrency),
-		ready:      make(chan struct{}),
-		workers:    map[types.UID]*worker{},
-		finished:   map[types.UID]*corev1.Pod{},
-		deleting:   map[types.UID]bool{},
+		podsDir:       filepath.Join(cfg.Dir, "pods"),
+		logDir:        filepath.Join(cfg.Dir, "logs"),
+		features:      rt.Features(),
+		serviceEnv:    serviceEnv(cfg.APIServer),
+		images:        append(append(image.Table(nil), cfg.Images...), image.Defaults()...),
+		prepares:      newTickets(cfg.StartConcurrency),
+		starts:        newTickets(cfg.StartConcurrency),
+		ready:         make(chan struct{}),
+		statusChanged: make(chan struct{}, 1),
+		workers:       map[types.UID]*worker{},
+		finished:      map[types.UID]*corev1.Pod{},
+		deleting:      map[types.UID]bool{},
 	}
 	for _, dir := range []string{cfg.Dir, n.podsDir, n.logDir, cfg.FilesDir} {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -115,11 +114,13 @@ func New(cfg Config, client kubernetes.Interface, rt runtime.Runtime, serving *t
 	if n.machine, err = machine.Measure(cfg.Dir); err != nil {
 		return nil, err
 	}
+	n.cfg.sizeFor(n.machine)
 	_, n.allocatable = resources(n.machine, cfg.MaxPods)
 	n.objects = objects.New(client, n.clock)
 	n.volumes = volume.New(n.podsDir, cfg.FilesDir, cfg.Name, n.objects, n.clock, n.log)
 	n.neighbours = newNeighbours(n.cfg.IPs, func(id types.UID) string { return filepath.Join(n.volumes.PodDir(id), hostsFile) }, n.clock, n.log)
 	n.prober = probe.New(n.probeExec, n.clock)
+	retained := retain.Bounds{Pods: 500, Bytes: min(1<<30, n.cfg.LogTotalBytes/2), Age: 7 * 24 * time.Hour}
 	if n.retained, err = retain.New(cfg.Dir, retained); err != nil {
 		return nil, err
 	}
@@ -197,6 +198,7 @@ func (n *Node) Run(ctx context.Context) error {
 		return nil
 	}
 	n.tasks.Go(func() { n.clearOrphans(ctx) })
+	n.tasks.Go(func() { n.watchDisk(ctx) })
 	if err := n.register(ctx); err != nil {
 		if ctx.Err() != nil {
 			return nil

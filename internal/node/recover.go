@@ -52,6 +52,7 @@ func (n *Node) recoverContainers(w *worker, found []runtime.Status) {
 			continue
 		}
 		attempts[id.container] = append(attempts[id.container], n.attempt(w.pod, spec, id, status))
+		n.reportDroppedOutput(w.pod, id.container, status)
 		images[id.container], users[id.container] = id.image, userOf(status.Spec)
 	}
 	told := map[string]*corev1.ContainerStatus{}

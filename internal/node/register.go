@@ -203,7 +203,7 @@ func (n *Node) status(old []corev1.NodeCondition) corev1.NodeStatus {
 // conditions returns the node's conditions as they are now.
 func (n *Node) conditions(old []corev1.NodeCondition) []corev1.NodeCondition {
 	now := metav1.NewTime(n.clock.Now()).Rfc3339Copy()
-	usage, err := n.machine.Usage(n.cfg.Dir)
+	usage, err := n.cfg.Measure()
 	if err != nil {
 		n.log.Warn("Measuring the machine did not work", "err", err)
 	}
@@ -220,7 +220,7 @@ func (n *Node) conditions(old []corev1.NodeCondition) []corev1.NodeCondition {
 		pressure(corev1.NodeMemoryPressure, usage.MemoryPressure(), "KubeletHasInsufficientMemory", "KubeletHasSufficientMemory",
 			"kubelet has insufficient memory available", "kubelet has sufficient memory available"),
 		pressure(corev1.NodeDiskPressure, usage.DiskPressure(), "KubeletHasDiskPressure", "KubeletHasNoDiskPressure",
-			"kubelet has disk pressure", "kubelet has no disk pressure"),
+			n.diskPressureMessage(usage), "kubelet has no disk pressure"),
 		pressure(corev1.NodePIDPressure, usage.PIDPressure(n.machine.PIDs), "KubeletHasInsufficientPID", "KubeletHasSufficientPID",
 			"kubelet has insufficient PID available", "kubelet has sufficient PID available"),
 		{Type: corev1.NodeReady, Status: corev1.ConditionTrue, Reason: "KubeletReady", Message: "kubelet is posting ready status"},
@@ -284,7 +284,7 @@ func sameStatus(a, b corev1.NodeStatus) bool {
 	}
 	for i := range a.Conditions {
 		x, y := a.Conditions[i], b.Conditions[i]
-		if x.Type != y.Type || x.Status != y.Status || x.Reason != y.Reason {
+		if x.Type != y.Type || x.Status != y.Status || x.Reason != y.Reason || x.Message != y.Message {
 			return false
 		}
 	}

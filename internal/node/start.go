@@ -220,7 +220,7 @@ func (w *worker) startFailed(pod *corev1.Pod, name string, id identity, args []s
 		message = start.Error()
 	}
 	w.n.events.container(pod, name, corev1.EventTypeWarning, "Failed", "Error: "+message)
-	if !errors.As(err, &start) {
+	if !errors.As(err, &start) || runtime.IsDiskFull(err) {
 		backOff := w.n.cfg.RetryBackOff
 		if errors.Is(err, runtime.ErrUnsupported) || errors.Is(err, runtime.ErrInvalid) {
 			backOff = podlife.BackOff{Base: time.Minute, Max: 5 * time.Minute}
@@ -339,6 +339,7 @@ func (w *worker) ended(name, id string) {
 			w.n.log.Error("A container has lost its labels", "pod", podKey(pod), "container", name, "err", err)
 		}
 		over = w.n.attempt(pod, spec, labels, status)
+		w.n.reportDroppedOutput(pod, name, status)
 	} else {
 		over = podlife.Attempt{State: podlife.Lost, FinishedAt: w.n.clock.Now(), Message: "The runtime knows nothing of this container any more"}
 	}

@@ -6,46 +6,59 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"path/filepath"
+	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 	resourcehelpers "k8s.io/component-helpers/resource"
 
+	"github.com/drover-dev/drover/internal/node/fstree"
 	"github.com/drover-dev/drover/internal/node/logs"
 	"github.com/drover-dev/drover/internal/node/podlife"
-	"github.com/drover-dev/drover/internal/node/volume"
 )
 
-// checkStorage evicts pods that use more disk than they may.
-func (n *Node) checkStorage(ctx context.Context) {
+const reasonEvicted = "Evicted"
+
+// activePod is a snapshot of a pod that has its volumes and is not being stopped.
+type activePod struct {
+	worker *worker
+	pod    *corev1.Pod
+	ids    map[string]string // the newest attempt of each container, by name
+}
+
+func (n *Node) activePods() (pods []activePod) {
 	n.mu.Lock()
-	var list []*worker
-	for _, w := range n.workers {
-		list = append(list, w)
-	}
+	workers := slices.Collect(maps.Values(n.workers))
 	n.mu.Unlock()
-	for _, w := range list {
-		if ctx.Err() != nil {
-			return
-		}
+	for _, w := range workers {
 		w.mu.Lock()
-		pod, ready := w.pod, w.volumes != nil && w.stop == nil
-		ids := map[string]string{}
-		for name, c := range w.containers {
-			if len(c.Attempts) > 0 {
-				ids[name] = containerID(w.uid, name, c.Attempts[0].Number)
+		if w.volumes != nil && w.stop == nil {
+			p := activePod{w, w.pod, map[string]string{}}
+			for name, c := range w.containers {
+				if len(c.Attempts) > 0 {
+					p.ids[name] = containerID(w.uid, name, c.Attempts[0].Number)
+				}
 			}
+			pods = append(pods, p)
 		}
 		w.mu.Unlock()
-		if !ready || !limitsStorage(&pod.Spec) {
+	}
+	return pods
+}
+
+// checkStorage evicts pods that exceed their own storage limits.
+func (n *Node) checkStorage(ctx context.Context) {
+	for _, p := range n.activePods() {
+		if ctx.Err() != nil || !limitsStorage(&p.pod.Spec) {
 			continue
 		}
-		message, err := n.overuse(pod, ids)
+		message, err := n.overuse(p.pod, p.ids)
 		if err != nil {
-			n.log.Warn("Measuring the disk use of a pod did not work", "pod", podKey(pod), "err", err)
+			n.log.Warn("Failed to measure the disk usage of a pod", "pod", podKey(p.pod), "err", err)
 		}
 		if message != "" {
-			w.evict("Evicted", message)
+			p.worker.evict(podlife.Stop{Reason: reasonEvicted, Message: message})
 		}
 	}
 }
@@ -92,12 +105,12 @@ func (n *Node) overuse(pod *corev1.Pod, ids map[string]string) (string, error) {
 
 // writtenBy returns how many bytes of disk a container has taken: its logs, and what it has written outside its volumes.
 func (n *Node) writtenBy(pod *corev1.Pod, container, id string) (int64, error) {
-	logged, err := volume.DiskUsage(filepath.Join(logs.PodDir(n.logDir, pod), container))
+	logged, err := fstree.Usage(filepath.Join(logs.PodDir(n.logDir, pod), container))
 	status, _ := n.rt.Status(id)
 	if status.Scratch == "" {
 		return logged, err
 	}
-	rest, err2 := volume.DiskUsage(status.Scratch)
+	rest, err2 := fstree.Usage(status.Scratch)
 	return logged + rest, errors.Join(err, err2)
 }
 

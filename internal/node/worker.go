@@ -262,12 +262,13 @@ func (w *worker) endedBy(at, now time.Time) bool {
 }
 
 // evict ends the pod at once, with phase Failed.
-func (w *worker) evict(reason, message string) {
+func (w *worker) evict(stop podlife.Stop) {
 	w.mu.Lock()
-	if w.stop == nil {
+	// A pod that is already finishing keeps its result.
+	if w.stop == nil && !podlife.Decide(w.factsLocked(w.n.clock.Now())).Finish {
 		second := time.Second
-		w.stop, w.grace = &podlife.Stop{Reason: reason, Message: message}, &second
-		w.n.events.pod(w.pod, corev1.EventTypeWarning, reason, message)
+		w.stop, w.grace = &stop, &second
+		w.n.events.pod(w.pod, corev1.EventTypeWarning, stop.Reason, stop.Message)
 	}
 	w.mu.Unlock()
 	w.poke()

@@ -121,6 +121,7 @@ func New(cfg Config, asNode, asProvisioner *rest.Config, log *slog.Logger) (_ *N
 	n, err := node.New(node.Config{
 		Name: cfg.Name, Dir: cfg.Dir, IPs: []string{address}, Bind: net.JoinHostPort(cfg.Bind.String(), "0"),
 		APIClients: []string{cfg.Client}, APIServer: cfg.APIServer, Images: cfg.Images, Log: log, FilesDir: filesDir(inMemory),
+		LogTotalBytes: cfg.MaxLogBytes, PIDLimit: cfg.PIDLimit,
 	}, client, rt, serving)
 	if err != nil {
 		return nil, err

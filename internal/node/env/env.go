@@ -6,6 +6,7 @@
 package env
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -43,6 +44,30 @@ type Env struct {
 	names  []string
 	values map[string]string
 	terms  map[string]string // what commands can refer to: not what comes with the image
+	size   int               // bytes set or substituted so far
+}
+
+// MaxBytes bounds a container's environment and the text substituted into its command. Variables can refer to each other, so a small
+// pod could otherwise expand to any size. The kernel's usual limit for a new program is 2 MiB.
+const MaxBytes = 8 << 20
+
+// Err returns an error if the environment, or an expansion since Build, has exceeded MaxBytes.
+func (e *Env) Err() error {
+	if e.size > MaxBytes {
+		return fmt.Errorf("env, envFrom, command and args expand to more than %d MiB; pass large data in a volume", MaxBytes>>20)
+	}
+	return nil
+}
+
+// limit returns a mapping that counts towards MaxBytes and yields nothing beyond it.
+func (e *Env) limit(mapping func(string) string) func(string) string {
+	return func(name string) string {
+		value := mapping(name)
+		if e.size += len(value); e.size > MaxBytes {
+			return ""
+		}
+		return value
+	}
 }
 
 // Build returns the environment of a container. A missing object or key that is not optional is an error in kubelet's words.
@@ -99,12 +124,12 @@ func (e *Env) Default(name, value string) {
 }
 
 // Expand replaces $(NAME) in each of list, as in a container's command and args, by what the container's spec and Services say. $$(NAME)
-// stays as $(NAME), and a name of which they say nothing stays as it stands.
+// stays as $(NAME), and a name of which they say nothing stays as it stands. Check Err afterwards.
 func (e *Env) Expand(list []string) []string {
 	if len(list) == 0 {
 		return nil
 	}
-	mapping := expansion.MappingFuncFor(e.terms)
+	mapping := e.limit(expansion.MappingFuncFor(e.terms))
 	expanded := make([]string, len(list))
 	for i, s := range list {
 		expanded[i] = expansion.Expand(s, mapping)
@@ -112,17 +137,29 @@ func (e *Env) Expand(list []string) []string {
 	return expanded
 }
 
+// ExpandLiterals replaces $(NAME) in the command of a probe, which can refer only to variables with a literal value.
+func ExpandLiterals(command []string, vars []corev1.EnvVar) ([]string, error) {
+	e := &Env{terms: map[string]string{}}
+	for _, v := range vars {
+		if v.ValueFrom == nil {
+			e.terms[v.Name] = v.Value
+		}
+	}
+	expanded := e.Expand(command)
+	return expanded, e.Err()
+}
+
 // ExpandStrict is Expand for one text in which every name must be set, as in a subPathExpr.
 func (e *Env) ExpandStrict(s string) (string, error) {
 	var missing error
-	expanded := expansion.Expand(s, func(name string) string {
+	expanded := expansion.Expand(s, e.limit(func(name string) string {
 		value, ok := e.values[name]
 		if !ok && missing == nil {
 			missing = fmt.Errorf("missing value for %q", name)
 		}
 		return value
-	})
-	return expanded, missing
+	}))
+	return expanded, cmp.Or(missing, e.Err())
 }
 
 func newEnv() *Env { return &Env{values: map[string]string{}} }
@@ -131,6 +168,7 @@ func (e *Env) set(name, value string) {
 	if _, ok := e.values[name]; !ok {
 		e.names = append(e.names, name)
 	}
+	e.size += len(name) + len(value)
 	e.values[name] = value
 }
 
@@ -167,13 +205,16 @@ func (b *builder) fromSources(ctx context.Context) error {
 		}
 		for _, key := range slices.Sorted(maps.Keys(data)) {
 			b.own.set(from.Prefix+key, data[key])
+			if err := b.own.Err(); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
 }
 
 func (b *builder) fromVars(ctx context.Context) error {
-	mapping := expansion.MappingFuncFor(b.own.values, b.in.Service)
+	mapping := b.own.limit(expansion.MappingFuncFor(b.own.values, b.in.Service))
 	for i := range b.in.Container.Env {
 		v := &b.in.Container.Env[i]
 		value, set, err := v.Value, true, error(nil)
@@ -188,6 +229,9 @@ func (b *builder) fromVars(ctx context.Context) error {
 		}
 		if set {
 			b.own.set(v.Name, value)
+		}
+		if err := b.own.Err(); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package fstree deletes directory trees without touching anything that is mounted in them or linked from them.
+// Package fstree measures directory trees, and deletes them without touching anything that is mounted in them or linked from them.
 package fstree
 
 import (

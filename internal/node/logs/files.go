@@ -3,7 +3,7 @@
 // Package logs finds and reads the log files of containers.
 //
 // A file holds one record a line, "<RFC3339Nano time> <stdout|stderr> <F|P> <text>", as the container runtime interface has
-// it; P marks a part of a line that goes on in the next record. The runtime writes and rotates them, this package only reads.
+// it; P marks a part of a line that goes on in the next record. The runtime writes and rotates them; this package reads and trims them.
 //
 // Start reading at Read.
 package logs

@@ -184,6 +184,9 @@ func (r *Reader) drain(ctx context.Context) (more bool, err error) {
 		chunk, err := r.buffer.ReadBytes('\n')
 		r.partial = append(r.partial, chunk...)
 		if err == io.EOF {
+			if r.rewindIfTruncated() {
+				return true, r.out.note(rotatedAway)
+			}
 			return r.next()
 		}
 		if err != nil {
@@ -202,6 +205,17 @@ func (r *Reader) drain(ctx context.Context) (more bool, err error) {
 			return false, err
 		}
 	}
+}
+
+// rewindIfTruncated returns to the start of the current file if it was trimmed to less than what has been read.
+func (r *Reader) rewindIfTruncated() bool {
+	offset, err := r.file.Seek(0, io.SeekCurrent)
+	if info, statErr := r.file.Stat(); err != nil || statErr != nil || info.Size() >= offset {
+		return false
+	}
+	r.partial = nil
+	_, err = r.file.Seek(0, io.SeekStart)
+	return err == nil
 }
 
 // next goes on with the file that follows the current one, and reports whether there was one, or more in this one.

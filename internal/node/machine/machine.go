@@ -63,7 +63,7 @@ func Measure(dir string) (Facts, error) {
 		CPUs:        runtime.NumCPU(),
 		MemoryBytes: total,
 		DiskBytes:   int64(disk.Blocks) * disk.Bsize,
-		PIDs:        number("/proc/sys/kernel/pid_max"),
+		PIDs:        min(number("/proc/sys/kernel/pid_max"), number("/proc/sys/kernel/threads-max")),
 		BootID:      text("/proc/sys/kernel/random/boot_id"),
 		MachineID:   text("/etc/machine-id"),
 		SystemUUID:  text("/sys/class/dmi/id/product_uuid"),
@@ -99,9 +99,17 @@ func (Facts) Usage(dir string) (Usage, error) {
 // MemoryPressure reports whether too little memory is left, by kubelet's defaults.
 func (u Usage) MemoryPressure() bool { return u.MemoryAvailableBytes < 100<<20 }
 
-// DiskPressure reports whether too little of the disk is left, by kubelet's defaults.
+// DiskThreshold returns the free space below which a file system of the given size is under pressure.
+//
+// Differs: the kubelet's threshold is 10% at any size, which would evict pods on a workstation that still has many gigabytes free.
+func DiskThreshold(diskBytes int64) int64 { return min(diskBytes/10, 1<<30) }
+
+// DiskShortfall returns how many bytes must be freed to end disk pressure.
+func (u Usage) DiskShortfall() int64 { return max(0, DiskThreshold(u.DiskBytes)-u.DiskAvailableBytes) }
+
+// DiskPressure reports whether the file system is low on space or inodes.
 func (u Usage) DiskPressure() bool {
-	return u.DiskAvailableBytes < u.DiskBytes/10 || u.Inodes > 0 && u.InodesFree < u.Inodes/20
+	return u.DiskShortfall() > 0 || u.Inodes > 0 && u.InodesFree < u.Inodes/20
 }
 
 // PIDPressure is MemoryPressure for processes, of which there can be limit; 0: unknown.

@@ -42,6 +42,12 @@ func conditions(f Facts, plan Plan, statuses map[string]*corev1.ContainerStatus,
 			list = append(list, c)
 		}
 	}
+	if f.Stop != nil && f.Stop.Disruption && find(list, corev1.DisruptionTarget) == nil {
+		list = append(list, corev1.PodCondition{
+			Type: corev1.DisruptionTarget, Status: corev1.ConditionTrue, Reason: corev1.PodReasonTerminationByKubelet,
+			Message: f.Stop.Message, ObservedGeneration: f.Pod.Generation, LastTransitionTime: timestamp(f.Now),
+		})
+	}
 	foreign := list
 	ready := containersReady(&f.Pod.Spec, statuses, phase)
 	own := []corev1.PodCondition{

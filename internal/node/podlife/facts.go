@@ -40,6 +40,8 @@ type Stop struct {
 	Message string
 	// Rejected says that the node never took the pod on, so that nothing is said about its containers.
 	Rejected bool
+	// Disruption marks a node-pressure eviction, which sets the DisruptionTarget condition for pod failure policies.
+	Disruption bool
 }
 
 // Container is what is known of one container of a pod.

@@ -21,8 +21,9 @@ import (
 	grpcprobe "k8s.io/kubernetes/pkg/probe/grpc"
 	httpprobe "k8s.io/kubernetes/pkg/probe/http"
 	tcpprobe "k8s.io/kubernetes/pkg/probe/tcp"
-	"k8s.io/kubernetes/third_party/forked/golang/expansion"
 	"k8s.io/utils/clock"
+
+	"github.com/drover-dev/drover/internal/node/env"
 )
 
 // maxOutput bounds what is kept of the output of a probe's command, in bytes.
@@ -114,7 +115,11 @@ func (p *Prober) command(ctx context.Context, t Target, command []string, timeou
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var out bounded
-	code, err := p.exec(ctx, t.ID, expand(command, t.Container.Env), &out)
+	expanded, err := env.ExpandLiterals(command, t.Container.Env)
+	if err != nil {
+		return outcome{}, err
+	}
+	code, err := p.exec(ctx, t.ID, expanded, &out)
 	switch {
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
 		return outcome{output: fmt.Sprintf("command timed out: %q timed out after %s", strings.Join(command, " "), timeout)}, nil
@@ -122,22 +127,6 @@ func (p *Prober) command(ctx context.Context, t Target, command []string, timeou
 		return outcome{}, err
 	}
 	return outcome{ok: code == 0, output: out.String()}, nil
-}
-
-// expand replaces $(NAME) by those variables of the container that are plain text.
-func expand(command []string, env []corev1.EnvVar) []string {
-	values := map[string]string{}
-	for _, v := range env {
-		if v.ValueFrom == nil {
-			values[v.Name] = v.Value
-		}
-	}
-	mapping := expansion.MappingFuncFor(values)
-	expanded := make([]string, len(command))
-	for i, s := range command {
-		expanded[i] = expansion.Expand(s, mapping)
-	}
-	return expanded
 }
 
 // bounded keeps the first bytes that are written to it.

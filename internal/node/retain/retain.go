@@ -23,7 +23,6 @@ import (
 
 	"github.com/drover-dev/drover/internal/node/fstree"
 	"github.com/drover-dev/drover/internal/node/logs"
-	"github.com/drover-dev/drover/internal/node/volume"
 )
 
 // recordName is the file beside the logs of a pod that holds its last state. No container can have this name.
@@ -149,7 +148,7 @@ func (s *Store) Keep(pod *corev1.Pod, logDir string, now time.Time) error {
 }
 
 func (s *Store) addLocked(name string, at time.Time) {
-	bytes, err := volume.DiskUsage(filepath.Join(s.dir, name))
+	bytes, err := fstree.Usage(filepath.Join(s.dir, name))
 	if err != nil {
 		bytes = 0 // it is removed in its time all the same
 	}
@@ -157,14 +156,29 @@ func (s *Store) addLocked(name string, at time.Time) {
 	s.bytes += bytes
 }
 
-// Trim removes what has become too old. With little room on the disk it removes everything.
-func (s *Store) Trim(now time.Time, little bool) error {
+// Trim removes the logs that exceed the store's bounds.
+func (s *Store) Trim(now time.Time) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if little {
-		return s.dropLocked(len(s.kept))
-	}
 	return s.trimLocked(now)
+}
+
+// Reclaim removes the oldest logs until it has freed the given number of bytes or the store is empty. It returns the bytes freed.
+func (s *Store) Reclaim(bytes int64) (freed int64, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	n := 0
+	for ; n < len(s.kept) && freed < bytes; n++ {
+		freed += s.kept[n].bytes
+	}
+	return freed, s.dropLocked(n)
+}
+
+// Bytes returns the disk space that the store uses.
+func (s *Store) Bytes() int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.bytes
 }
 
 func (s *Store) trimLocked(now time.Time) error {

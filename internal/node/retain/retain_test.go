@@ -108,7 +108,7 @@ func TestOnlySoManyAreKeptAndOnlyForSoLong(t *testing.T) {
 		"too many":                  {Bounds{2, 1 << 30, time.Hour}, false, []string{"b", "c"}},
 		"too large":                 {Bounds{10, 2*size - 1, time.Hour}, false, []string{"c"}},
 		"too old":                   {Bounds{10, 1 << 30, 25 * time.Minute}, false, []string{"b", "c"}},
-		"the disk is nearly full":   {roomy, true, nil},
+		"the disk is nearly full":   {roomy, true, []string{"b", "c"}},
 		"one that is over the top":  {Bounds{10, 1, time.Hour}, false, nil},
 		"old ones, after a restart": {Bounds{10, 1 << 30, 15 * time.Minute}, false, []string{"c"}},
 	} {
@@ -131,7 +131,12 @@ func TestOnlySoManyAreKeptAndOnlyForSoLong(t *testing.T) {
 			if s, err = New(dir, tc.bounds); err != nil {
 				t.Fatal(err)
 			}
-			if err := s.Trim(now, tc.little); err != nil {
+			if tc.little {
+				if _, err := s.Reclaim(1); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if err := s.Trim(now); err != nil {
 				t.Fatal(err)
 			}
 			if diff := cmp.Diff(tc.want, names(t, s, "ns")); diff != "" {

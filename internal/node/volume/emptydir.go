@@ -5,7 +5,6 @@ package volume
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -14,6 +13,8 @@ import (
 	"github.com/moby/sys/mountinfo"
 	corev1 "k8s.io/api/core/v1"
 	resourcehelpers "k8s.io/component-helpers/resource"
+
+	"github.com/drover-dev/drover/internal/node/fstree"
 )
 
 func (m *Manager) emptyDir(pod *corev1.Pod, v *corev1.Volume) (string, error) {
@@ -87,48 +88,13 @@ func (m *Manager) Usage(pod *corev1.Pod) (map[string]int64, error) {
 		if v.EmptyDir == nil {
 			continue
 		}
-		n, err := DiskUsage(m.path(pod.UID, v))
+		n, err := fstree.Usage(m.path(pod.UID, v))
 		if err != nil {
 			return nil, fmt.Errorf("measuring volume %q: %w", v.Name, err)
 		}
 		usage[v.Name] = n
 	}
 	return usage, nil
-}
-
-// DiskUsage returns how many bytes the files below path occupy. A file with several names counts once, and what vanishes while it
-// looks does not count.
-func DiskUsage(path string) (int64, error) {
-	type inode struct{ dev, ino uint64 }
-	seen := map[inode]bool{}
-	var total int64
-	err := filepath.WalkDir(path, func(_ string, d fs.DirEntry, err error) error {
-		if errors.Is(err, fs.ErrNotExist) {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-		info, err := d.Info()
-		if errors.Is(err, fs.ErrNotExist) {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-		stat, ok := info.Sys().(*syscall.Stat_t)
-		if !ok {
-			return nil
-		}
-		id := inode{stat.Dev, stat.Ino}
-		if stat.Nlink > 1 && seen[id] {
-			return nil
-		}
-		seen[id] = true
-		total += stat.Blocks * 512
-		return nil
-	})
-	return total, err
 }
 
 // unmountBelow takes away every mount below dir, the innermost first.

@@ -293,12 +293,16 @@ func TestExecRunsAsTheContainersUser(t *testing.T) {
 		if out != "1234\n2345\n2345 3456\nCapBnd:\t00000000a80425fb\nNoNewPrivs:\t1\nx\n" {
 			t.Errorf("output %q", out)
 		}
-		_, out, _ = w.execute("a", "cat /proc/self/cgroup")
+		_, out, _ = w.execute("a", "cat /proc/self/cgroup; grep -x $$ /sys/fs/cgroup/pids/tasks /sys/fs/cgroup/cgroup.procs && echo member")
+		want := "/" + w.cgroupParent() + "/a"
+		if w.isolation == runtime.Full {
+			want = "member" // the cgroup namespace hides the path
+		}
 		var st unix.Stat_t
 		if err := unix.Stat("/dev/null", &st); err != nil || st.Uid != 0 {
 			t.Errorf("/dev/null belongs to user %d, %v", st.Uid, err)
 		}
-		if w.cgroups.version > 0 && !strings.Contains(out, "/"+w.cgroupParent()+"/a") {
+		if w.cgroups.version > 0 && !strings.Contains(out, want) {
 			t.Errorf("cgroups %q", out)
 		}
 	})

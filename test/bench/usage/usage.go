@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package usage reads what a process costs, from /proc.
+// Package usage reads the CPU time and memory of a process from /proc.
 package usage
 
 import (
@@ -28,13 +28,18 @@ func CPU(pid int) time.Duration {
 }
 
 // Resident is the process's memory, in MiB; 0 if there is no such process.
-func Resident(pid int) float64 {
+func Resident(pid int) float64 { return memory(pid, "VmRSS:") }
+
+// PeakResident is the highest value that Resident has had.
+func PeakResident(pid int) float64 { return memory(pid, "VmHWM:") }
+
+func memory(pid int, field string) float64 {
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
 		return 0
 	}
 	for line := range strings.Lines(string(status)) {
-		if rest, found := strings.CutPrefix(line, "VmRSS:"); found {
+		if rest, found := strings.CutPrefix(line, field); found {
 			kib, _ := strconv.ParseFloat(strings.Fields(rest)[0], 64)
 			return kib / 1024
 		}

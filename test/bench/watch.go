@@ -1,0 +1,170 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package main
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"os"
+	"sync"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/fields"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/client-go/tools/cache"
+	"k8s.io/utils/ptr"
+
+	"github.com/drover-dev/drover/internal/kubeclient/partialmeta"
+)
+
+// milestone is a point in the life of a Job.
+type milestone int
+
+const (
+	submitted milestone = iota // the create request was sent, or the scheduled time came
+	jobCreated
+	podCreated
+	podReady
+	podSucceeded
+	statusStarted
+	statusReady
+	statusComplete
+	deadlineDue
+	deadlineEnforced
+	numMilestones
+)
+
+// timeline records when each Job, by name, first reached each milestone. It is safe for concurrent use.
+type timeline struct {
+	mu    sync.Mutex
+	times [numMilestones]map[string]time.Time
+}
+
+func (t *timeline) record(job string, m milestone, at time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.times[m] == nil {
+		t.times[m] = map[string]time.Time{}
+	}
+	if t.times[m][job].IsZero() {
+		t.times[m][job] = at
+	}
+}
+
+// reached returns a condition that holds once all jobs have reached m.
+func (t *timeline) reached(m milestone, jobs ...string) func() bool {
+	return func() bool {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		for len(jobs) > 0 && !t.times[m][jobs[0]].IsZero() {
+			jobs = jobs[1:]
+		}
+		return len(jobs) == 0
+	}
+}
+
+// delays returns the seconds between two milestones for each Job: +Inf if one is missing, and 0 if the two watches
+// delivered them in reverse order.
+func (t *timeline) delays(from, to milestone, jobs ...string) []float64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	seconds := make([]float64, len(jobs))
+	for i, job := range jobs {
+		seconds[i] = math.Inf(1)
+		if a, b := t.times[from][job], t.times[to][job]; !a.IsZero() && !b.IsZero() {
+			seconds[i] = max(0, b.Sub(a).Seconds())
+		}
+	}
+	return seconds
+}
+
+// runtimeAnnotation tells the simulated kubelet how long a pod runs.
+const runtimeAnnotation = "example.com/runtime"
+
+// kubeletRequests limits the simulated kubelet's concurrent requests.
+const kubeletRequests = 32
+
+// watch records milestones and simulates the kubelet until ctx is canceled.
+func (c *cluster) watch(ctx context.Context) error {
+	slots := make(chan struct{}, kubeletRequests)
+	inform := func(client cache.Getter, resource string, kind runtime.Object, added, updated func(any)) cache.Controller {
+		_, informer := cache.NewInformerWithOptions(cache.InformerOptions{
+			ListerWatcher: cache.NewListWatchFromClient(client, resource, "", fields.Everything()), ObjectType: kind,
+			Handler: cache.ResourceEventHandlerFuncs{AddFunc: added, UpdateFunc: func(_, o any) { updated(o) }},
+		})
+		go informer.RunWithContext(ctx)
+		return informer
+	}
+	jobs := inform(c.client.BatchV1().RESTClient(), "jobs", &batchv1.Job{}, c.observeJob, c.observeJob)
+	pods := inform(c.client.CoreV1().RESTClient(), "pods", &corev1.Pod{}, func(o any) {
+		c.observePod(o)
+		go c.runPod(ctx, o.(*corev1.Pod), slots)
+	}, c.observePod)
+	return c.await(ctx, "the watches", func() bool { return jobs.HasSynced() && pods.HasSynced() })
+}
+
+func (c *cluster) observeJob(o any) {
+	j, now := o.(*batchv1.Job), time.Now()
+	c.seen.record(j.Name, jobCreated, now)
+	if start := j.Status.StartTime; start != nil {
+		c.seen.record(j.Name, statusStarted, now)
+		if d := j.Spec.ActiveDeadlineSeconds; d != nil {
+			c.seen.record(j.Name, deadlineDue, start.Add(time.Duration(*d)*time.Second))
+		}
+	}
+	if ptr.Deref(j.Status.Ready, 0) > 0 || j.Status.Succeeded > 0 { // a late status skips readiness
+		c.seen.record(j.Name, statusReady, now)
+	}
+	if j.Status.CompletionTime != nil {
+		c.seen.record(j.Name, statusComplete, now)
+	}
+	for _, condition := range j.Status.Conditions {
+		if condition.Reason == batchv1.JobReasonDeadlineExceeded {
+			c.seen.record(j.Name, deadlineEnforced, now)
+		}
+	}
+}
+
+func (c *cluster) observePod(o any) {
+	p, now := o.(*corev1.Pod), time.Now()
+	job := p.Labels[batchv1.JobNameLabel]
+	c.seen.record(job, podCreated, now)
+	if p.Status.Phase != corev1.PodPending {
+		c.seen.record(job, podReady, now)
+	}
+	if p.Status.Phase == corev1.PodSucceeded {
+		c.seen.record(job, podSucceeded, now)
+	}
+}
+
+// runPod reports a pod as ready and later as succeeded. A pod with no runtime succeeds immediately.
+func (c *cluster) runPod(ctx context.Context, p *corev1.Pod, slots chan struct{}) {
+	report := func(phase corev1.PodPhase, ready corev1.ConditionStatus) {
+		slots <- struct{}{}
+		defer func() { <-slots }()
+		patch := fmt.Appendf(nil, `{"status":{"phase":%q,"conditions":[{"type":"Ready","status":%q}]}}`, phase, ready)
+		_, err := partialmeta.Metadata(ctx, c.client.CoreV1().RESTClient().Patch(types.StrategicMergePatchType).
+			Namespace(p.Namespace).Resource("pods").Name(p.Name).SubResource("status").Body(patch))
+		if err != nil && ctx.Err() == nil && !apierrors.IsNotFound(err) {
+			fmt.Fprintln(os.Stderr, "bench: simulated kubelet:", err)
+		}
+	}
+	if d, _ := time.ParseDuration(p.Annotations[runtimeAnnotation]); d > 0 {
+		report(corev1.PodRunning, corev1.ConditionTrue)
+		sleep(ctx, d)
+	}
+	report(corev1.PodSucceeded, corev1.ConditionFalse)
+}
+
+// sleep returns early if ctx is canceled, which the caller's next request reports.
+func sleep(ctx context.Context, d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+}

@@ -18,6 +18,7 @@ const (
 	PodsOwnerless = "ownerless" // ownerless, by namespace
 )
 
+// PodIndexers index pods by the Job that controls them or may adopt them.
 var PodIndexers = cache.Indexers{
 	PodsOfJob: func(o any) ([]string, error) {
 		if ref := metav1.GetControllerOfNoCopy(o.(*corev1.Pod)); ref != nil && ref.Kind == "Job" {
@@ -43,10 +44,11 @@ var PodIndexers = cache.Indexers{
 
 // Names of indexes.
 const (
-	PodsOfGroup    = "podGroup"     // pods by "namespace/name" of their PodGroup of Volcano
-	NativesOfGroup = "volcanoGroup" // PodGroups of Kubernetes by the UID of that of Volcano
+	PodsOfGroup    = "podGroup"     // pods by the "namespace/name" of their Volcano PodGroup
+	NativesOfGroup = "volcanoGroup" // Kubernetes PodGroups by the UID of their Volcano PodGroup
 )
 
+// PodsByGroup is the index function of PodsOfGroup.
 func PodsByGroup(o any) ([]string, error) {
 	if key := GroupOfPod(o.(*corev1.Pod)); key != "" {
 		return []string{key}, nil
@@ -54,7 +56,7 @@ func PodsByGroup(o any) ([]string, error) {
 	return nil, nil
 }
 
-// IndexByGroup adds the index podsOfGroup, if nobody has.
+// IndexByGroup adds the PodsOfGroup index if it is missing.
 func IndexByGroup(pods cache.SharedIndexInformer) error {
 	if _, there := pods.GetIndexer().GetIndexers()[PodsOfGroup]; there {
 		return nil
@@ -62,7 +64,7 @@ func IndexByGroup(pods cache.SharedIndexInformer) error {
 	return pods.AddIndexers(cache.Indexers{PodsOfGroup: PodsByGroup})
 }
 
-// GroupOfPod returns "namespace/name" of the PodGroup of Volcano that p belongs to; "": it belongs to none.
+// GroupOfPod returns the "namespace/name" of p's Volcano PodGroup, or "".
 func GroupOfPod(p *corev1.Pod) string {
 	if name := p.Annotations[batch.GroupNameKey]; name != "" {
 		return p.Namespace + "/" + name

@@ -9,17 +9,17 @@ import (
 	"k8s.io/client-go/tools/cache"
 )
 
-// informerPatience is how long an informer is waited for after it has been told to end. One that has just failed to reach the API server
-// notices only at its next try, up to a minute later; it does nothing until then.
-const informerPatience = time.Second
+// informerStopTimeout limits the wait for a stopped informer. One that cannot reach the API server may sleep for up to a
+// minute before it notices, and does nothing meanwhile.
+const informerStopTimeout = time.Second
 
-// Follow runs an informer until ctx ends.
+// Follow runs an informer until ctx is canceled.
 func Follow(ctx context.Context, informer cache.SharedInformer) {
-	patiently(ctx.Done(), func() { informer.RunWithContext(ctx) })
+	waitWithStopTimeout(ctx.Done(), func() { informer.RunWithContext(ctx) })
 }
 
-// patiently returns when wait does, or informerPatience after stop has been closed.
-func patiently(stop <-chan struct{}, wait func()) {
+// waitWithStopTimeout returns when wait does, or informerStopTimeout after stop has been closed.
+func waitWithStopTimeout(stop <-chan struct{}, wait func()) {
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -30,10 +30,10 @@ func patiently(stop <-chan struct{}, wait func()) {
 		return
 	case <-stop:
 	}
-	patience := time.NewTimer(informerPatience)
-	defer patience.Stop()
+	timeout := time.NewTimer(informerStopTimeout)
+	defer timeout.Stop()
 	select {
 	case <-ended:
-	case <-patience.C:
+	case <-timeout.C:
 	}
 }

@@ -11,18 +11,17 @@ import (
 	"k8s.io/client-go/tools/cache"
 )
 
-// KubeCaches follow the kinds of Kubernetes for all controllers: those with a namespace in the namespaces that are selected, the others
-// in the whole cluster.
+// KubeCaches provides the shared informers for built-in resources, restricted to the selected namespaces.
 type KubeCaches struct {
 	client     kubernetes.Interface
 	resync     time.Duration
-	namespaces []string // that are selected; none: all
+	namespaces []string // empty: all
 	whole      informers.SharedInformerFactory
 	each       map[string]informers.SharedInformerFactory // by namespace
 }
 
-// NewKubeCaches returns the caches of the cluster that client reaches, which tell everything again each resync. No namespaces means all.
-// Only what a controller asks for before Start is followed.
+// NewKubeCaches returns caches for the given namespaces, or for all if there are none. Only informers that are
+// requested before Start run.
 func NewKubeCaches(client kubernetes.Interface, resync time.Duration, namespaces []string) *KubeCaches {
 	k := &KubeCaches{
 		client: client, resync: resync, namespaces: slices.Clone(namespaces),
@@ -37,10 +36,10 @@ func NewKubeCaches(client kubernetes.Interface, resync time.Duration, namespaces
 // Unshared returns caches of the same namespaces that share nothing with k.
 func (k *KubeCaches) Unshared() *KubeCaches { return NewKubeCaches(k.client, k.resync, k.namespaces) }
 
-// Partial reports whether there are namespaces of which nothing is known.
+// Partial reports whether only some namespaces are watched.
 func (k *KubeCaches) Partial() bool { return len(k.namespaces) > 0 }
 
-// Start follows what controllers have asked for until stop is closed. It does not wait.
+// Start runs the requested informers until stop is closed. It does not block.
 func (k *KubeCaches) Start(stop <-chan struct{}) {
 	k.whole.Start(stop)
 	for _, factory := range k.each {
@@ -48,11 +47,11 @@ func (k *KubeCaches) Start(stop <-chan struct{}) {
 	}
 }
 
-// Shutdown waits until what Start has started has ended, once stop is closed: see informerPatience.
+// Shutdown waits up to informerStopTimeout for the informers to exit. Close stop first.
 func (k *KubeCaches) Shutdown() {
 	stopped := make(chan struct{})
 	close(stopped)
-	patiently(stopped, func() {
+	waitWithStopTimeout(stopped, func() {
 		k.whole.Shutdown()
 		for _, factory := range k.each {
 			factory.Shutdown()
@@ -60,7 +59,7 @@ func (k *KubeCaches) Shutdown() {
 	})
 }
 
-// follow returns what follows a kind in the namespaces that are selected.
+// follow returns the informer of one resource for the selected namespaces.
 func (k *KubeCaches) follow(kind func(informers.SharedInformerFactory) cache.SharedIndexInformer) cache.SharedIndexInformer {
 	return InNamespaces(k.namespaces, func(namespace string) cache.SharedIndexInformer {
 		if factory := k.each[namespace]; factory != nil {
@@ -70,50 +69,59 @@ func (k *KubeCaches) follow(kind func(informers.SharedInformerFactory) cache.Sha
 	})
 }
 
+// Pods returns the shared informer for Pods.
 func (k *KubeCaches) Pods() cache.SharedIndexInformer {
 	return k.follow(func(f informers.SharedInformerFactory) cache.SharedIndexInformer {
 		return f.Core().V1().Pods().Informer()
 	})
 }
 
+// Jobs returns the shared informer for Jobs.
 func (k *KubeCaches) Jobs() cache.SharedIndexInformer {
 	return k.follow(func(f informers.SharedInformerFactory) cache.SharedIndexInformer {
 		return f.Batch().V1().Jobs().Informer()
 	})
 }
 
+// CronJobs returns the shared informer for CronJobs.
 func (k *KubeCaches) CronJobs() cache.SharedIndexInformer {
 	return k.follow(func(f informers.SharedInformerFactory) cache.SharedIndexInformer {
 		return f.Batch().V1().CronJobs().Informer()
 	})
 }
 
+// Workloads returns the shared informer for Workloads.
 func (k *KubeCaches) Workloads() cache.SharedIndexInformer {
 	return k.follow(func(f informers.SharedInformerFactory) cache.SharedIndexInformer {
 		return f.Scheduling().V1beta1().Workloads().Informer()
 	})
 }
 
+// PodGroups returns the shared informer for PodGroups.
 func (k *KubeCaches) PodGroups() cache.SharedIndexInformer {
 	return k.follow(func(f informers.SharedInformerFactory) cache.SharedIndexInformer {
 		return f.Scheduling().V1beta1().PodGroups().Informer()
 	})
 }
 
+// ReplicaSets returns the shared informer for ReplicaSets.
 func (k *KubeCaches) ReplicaSets() cache.SharedIndexInformer {
 	return k.follow(func(f informers.SharedInformerFactory) cache.SharedIndexInformer {
 		return f.Apps().V1().ReplicaSets().Informer()
 	})
 }
 
+// StatefulSets returns the shared informer for StatefulSets.
 func (k *KubeCaches) StatefulSets() cache.SharedIndexInformer {
 	return k.follow(func(f informers.SharedInformerFactory) cache.SharedIndexInformer {
 		return f.Apps().V1().StatefulSets().Informer()
 	})
 }
 
+// Nodes returns the shared informer for Nodes.
 func (k *KubeCaches) Nodes() cache.SharedIndexInformer { return k.whole.Core().V1().Nodes().Informer() }
 
+// PriorityClasses returns the shared informer for PriorityClasses.
 func (k *KubeCaches) PriorityClasses() cache.SharedIndexInformer {
 	return k.whole.Scheduling().V1().PriorityClasses().Informer()
 }

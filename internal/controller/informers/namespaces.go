@@ -14,11 +14,9 @@ import (
 	"k8s.io/client-go/tools/cache"
 )
 
-// InNamespaces returns what follows a kind in some namespaces, none meaning all: an informer for each, which together tell and are
-// read as one. one returns the informer of one namespace; "" means all.
+// InNamespaces joins one informer per namespace into a single informer. Without namespaces it returns one("").
 //
-// Each namespace is listed and watched for itself, so that rights in these namespaces are all that is needed, and so that what a cache
-// knows of one namespace does not depend on the news of another.
+// Each namespace has its own watch, so RBAC permissions in those namespaces are sufficient.
 func InNamespaces(namespaces []string, one func(namespace string) cache.SharedIndexInformer) cache.SharedIndexInformer {
 	switch len(namespaces) {
 	case 0:
@@ -36,15 +34,15 @@ func InNamespaces(namespaces []string, one func(namespace string) cache.SharedIn
 	return j
 }
 
-// joinedInformer is one informer for each of several namespaces. Its handlers may be called for several namespaces at once, for one
-// namespace in the order in which things happened there.
+// joinedInformer combines the informers of several namespaces. Handlers are called in order within a namespace, and
+// concurrently across namespaces.
 type joinedInformer struct {
-	cache.SharedIndexInformer // nil: what controllers do not need is not there
+	cache.SharedIndexInformer // nil: only the methods that controllers use are implemented
 	parts                     []cache.SharedIndexInformer
 	indexer                   *joinedIndexer
 }
 
-// AddEventHandler has handler told what happens in any of the namespaces.
+// AddEventHandler adds handler to every informer.
 func (j *joinedInformer) AddEventHandler(handler cache.ResourceEventHandler) (cache.ResourceEventHandlerRegistration, error) {
 	all := &joinedRegistration{}
 	for _, part := range j.parts {
@@ -62,7 +60,7 @@ func (j *joinedInformer) AddIndexers(indexers cache.Indexers) error {
 	return j.each(func(part cache.SharedIndexInformer) error { return part.AddIndexers(indexers) })
 }
 
-// SetTransform has what comes in changed before it is kept. f is called for several namespaces at once.
+// SetTransform sets the transform of every informer. f must be safe for concurrent use.
 func (j *joinedInformer) SetTransform(f cache.TransformFunc) error {
 	return j.each(func(part cache.SharedIndexInformer) error { return part.SetTransform(f) })
 }
@@ -75,18 +73,18 @@ func (j *joinedInformer) each(f func(part cache.SharedIndexInformer) error) erro
 	return errors.Join(errs...)
 }
 
-// GetStore returns what is known of all the namespaces.
+// GetStore returns the joined cache.
 func (j *joinedInformer) GetStore() cache.Store { return j.indexer }
 
-// GetIndexer returns what is known of all the namespaces.
+// GetIndexer returns the joined cache.
 func (j *joinedInformer) GetIndexer() cache.Indexer { return j.indexer }
 
-// HasSynced reports whether every namespace is known.
+// HasSynced reports whether every informer has synced.
 func (j *joinedInformer) HasSynced() bool {
 	return !slices.ContainsFunc(j.parts, func(part cache.SharedIndexInformer) bool { return !part.HasSynced() })
 }
 
-// RunWithContext follows all the namespaces until ctx ends.
+// RunWithContext runs the informers until ctx is canceled.
 func (j *joinedInformer) RunWithContext(ctx context.Context) {
 	var running sync.WaitGroup
 	for _, part := range j.parts {
@@ -95,20 +93,20 @@ func (j *joinedInformer) RunWithContext(ctx context.Context) {
 	running.Wait()
 }
 
-// joinedRegistration is that of a handler with a joinedInformer.
+// joinedRegistration is a handler's registration with a joinedInformer.
 type joinedRegistration struct {
 	cache.ResourceEventHandlerRegistration // nil
 	parts                                  []cache.ResourceEventHandlerRegistration
 }
 
-// HasSynced reports whether the handler was told of everything that was there.
+// HasSynced reports whether the handler has received every initial list.
 func (r *joinedRegistration) HasSynced() bool {
 	return !slices.ContainsFunc(r.parts, func(part cache.ResourceEventHandlerRegistration) bool { return !part.HasSynced() })
 }
 
 // joinedIndexer reads the caches of several namespaces as one. Only their informers write.
 type joinedIndexer struct {
-	cache.Indexer // nil: nobody else writes
+	cache.Indexer // nil: the write methods are not implemented
 	parts         map[string]cache.Indexer
 	order         []cache.Indexer
 }
@@ -126,7 +124,7 @@ func (j *joinedIndexer) GetByKey(key string) (item any, exists bool, err error) 
 	return part.GetByKey(key)
 }
 
-// Get returns the object that is stored in the place of obj.
+// Get returns the cached object with obj's key.
 func (j *joinedIndexer) Get(obj any) (item any, exists bool, err error) {
 	key, err := cache.DeletionHandlingMetaNamespaceKeyFunc(obj)
 	if err != nil {
@@ -135,27 +133,27 @@ func (j *joinedIndexer) Get(obj any) (item any, exists bool, err error) {
 	return j.GetByKey(key)
 }
 
-// List returns everything.
+// List returns all objects.
 func (j *joinedIndexer) List() []any {
 	return gather(j.order, func(part cache.Indexer) []any { return part.List() })
 }
 
-// ListKeys returns the keys of everything.
+// ListKeys returns all keys.
 func (j *joinedIndexer) ListKeys() []string {
 	return gather(j.order, func(part cache.Indexer) []string { return part.ListKeys() })
 }
 
-// ByIndex returns what an index has under a value.
+// ByIndex returns the objects with an index value.
 func (j *joinedIndexer) ByIndex(name, value string) ([]any, error) {
 	return gatherOrFail(j.order, func(part cache.Indexer) ([]any, error) { return part.ByIndex(name, value) })
 }
 
-// Index returns what an index has under the values of obj.
+// Index returns the objects that share an index value with obj.
 func (j *joinedIndexer) Index(name string, obj any) ([]any, error) {
 	return gatherOrFail(j.order, func(part cache.Indexer) ([]any, error) { return part.Index(name, obj) })
 }
 
-// IndexKeys returns the keys of what an index has under a value.
+// IndexKeys returns the keys of the objects with an index value.
 func (j *joinedIndexer) IndexKeys(name, value string) ([]string, error) {
 	return gatherOrFail(j.order, func(part cache.Indexer) ([]string, error) { return part.IndexKeys(name, value) })
 }
@@ -189,14 +187,14 @@ func gatherOrFail[T any](parts []cache.Indexer, of func(part cache.Indexer) ([]T
 	return all, nil
 }
 
-// IsKnown reports whether a cache that was at version seen knows what has become of o, as it was written then. To conclude from that and
-// from the absence of o that o is gone, read the version first: o may come at any time.
+// IsKnown reports whether a cache at resource version seen has caught up with o. To conclude that an absent o was
+// deleted, read the version before looking o up.
 func IsKnown(o metav1.Object, seen string) bool {
 	n, err := resourceversion.CompareResourceVersion(seen, o.GetResourceVersion())
 	return err == nil && n >= 0
 }
 
-// SeenVersion returns the version up to which c knows what has happened in a namespace. Other namespaces may be known less far.
+// SeenVersion returns the resource version that c has reached for a namespace.
 func SeenVersion(c cache.Indexer, namespace string) string {
 	if j, ok := c.(*joinedIndexer); ok {
 		if part := j.parts[namespace]; part != nil {

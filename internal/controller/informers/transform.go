@@ -16,14 +16,14 @@ import (
 	"github.com/drover-dev/drover/internal/core/vcjob"
 )
 
-// CacheTransformer cuts objects down to what controllers look at before they go into a cache, so that the caches of a large cluster
-// stay small. Its methods are cache.TransformFuncs: they change the object they are given, and pass other kinds through.
+// CacheTransformer strips cached objects of the fields that no controller reads. Its methods are cache.TransformFuncs:
+// they modify their argument and pass other types through.
 type CacheTransformer struct {
 	texts    texts
 	requests requests
 }
 
-// Pod keeps of a pod whose it is, how it is doing and how it ended.
+// Pod keeps a pod's ownership, placement, phase and exit codes.
 func (s *CacheTransformer) Pod(obj any) (any, error) {
 	p, ok := obj.(*corev1.Pod)
 	if !ok {
@@ -57,8 +57,7 @@ func (s *CacheTransformer) Pod(obj any) (any, error) {
 	return p, nil
 }
 
-// Job keeps everything of a Job that goes on, as its metadata goes back with every status, and of a finished one all but its
-// template.
+// Job drops managedFields, and the template of a finished Job. All other fields are sent back with status updates.
 func (s *CacheTransformer) Job(obj any) (any, error) {
 	j, ok := obj.(*batchv1.Job)
 	if !ok {
@@ -105,7 +104,7 @@ func (s *CacheTransformer) jobAnnotations(m map[string]string) map[string]string
 	return kept
 }
 
-// sidecars keeps the init containers that go on running beside the others.
+// sidecars keeps the restartable init containers.
 func (s *CacheTransformer) sidecars(containers []corev1.Container) []corev1.Container {
 	var kept []corev1.Container
 	for i := range containers {
@@ -116,7 +115,7 @@ func (s *CacheTransformer) sidecars(containers []corev1.Container) []corev1.Cont
 	return kept
 }
 
-// conditions keeps all of them, as a Job's rules may name any, but of a pod that is counted only Ready.
+// conditions keeps every condition type, because podFailurePolicy can match any. Counted pods need only Ready.
 func (s *CacheTransformer) conditions(conditions []corev1.PodCondition, onlyReady bool) []corev1.PodCondition {
 	kept := conditions[:0]
 	for i := range conditions {
@@ -152,13 +151,13 @@ func (s *CacheTransformer) statuses(statuses []corev1.ContainerStatus) []corev1.
 	return kept
 }
 
-// texts gives equal texts the same memory. It is safe for concurrent use.
+// texts interns strings. It is safe for concurrent use.
 type texts struct {
 	mu   sync.Mutex
 	seen map[string]string
 }
 
-// maxTexts bounds how many texts are remembered; beyond it, remembering starts afresh.
+// maxTexts is the size at which the intern table is cleared.
 const maxTexts = 1 << 14
 
 func (t *texts) one(text string) string {

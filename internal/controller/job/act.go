@@ -18,7 +18,7 @@ import (
 	"github.com/drover-dev/drover/internal/core/job"
 )
 
-// delete asks for pods to be deleted, all beside each other.
+// delete deletes pods concurrently.
 func (s *jobSync) delete(ctx context.Context, deletions []job.Deletion) {
 	if len(deletions) == 0 {
 		return
@@ -29,7 +29,7 @@ func (s *jobSync) delete(ctx context.Context, deletions []job.Deletion) {
 		if d.Untrack {
 			unchanged, err := s.dropFromCount(ctx, d)
 			if err != nil {
-				s.fail(fmt.Errorf("taking the tracking finalizer off pod %q: %w", d.Pod.Name, err))
+				s.fail(fmt.Errorf("removing the tracking finalizer from pod %q: %w", d.Pod.Name, err))
 			}
 			if !unchanged {
 				return
@@ -59,19 +59,19 @@ func (s *jobSync) delete(ctx context.Context, deletions []job.Deletion) {
 	})
 }
 
-// whyNotStarted asks the API server, since the cache does not keep everything of a pod.
+// whyNotStarted reads the pod from the API server, because the cache drops waiting reasons.
 func (s *jobSync) whyNotStarted(ctx context.Context, pod job.PodKey) string {
 	live, err := s.c.api.Pod(ctx, s.job.Namespace, pod.Name)
 	if err != nil || live.UID != pod.UID {
-		return "it has gone meanwhile"
+		return "the pod no longer exists"
 	}
 	return job.WhyNotStarted(live)
 }
 
-// dropFromCount takes the tracking finalizer off a pod that is about to be deleted and must not count as failed. It reports
-// false where the pod is not any more as it was when that was decided: it may have succeeded, and is looked at afresh.
+// dropFromCount removes the tracking finalizer from a pod that is about to be deleted and must not count as failed. It
+// returns false if the pod has changed since the decision: it may have succeeded.
 //
-// Differs: upstream takes the finalizer off whatever has happened, and a success of that moment is lost.
+// Differs: upstream removes the finalizer unconditionally and can lose a concurrent success.
 func (s *jobSync) dropFromCount(ctx context.Context, d job.Deletion) (unchanged bool, err error) {
 	err = s.c.api.Untrack(ctx, s.job.Namespace, d.Pod, d.ResourceVersion)
 	if reconcile.IsGone(err) {
@@ -101,7 +101,7 @@ func (s *jobSync) dropFromCount(ctx context.Context, d job.Deletion) (unchanged 
 	return true, nil
 }
 
-// create makes pods, slowly at first: where one cannot be made the others are not tried.
+// create creates pods with slow start.
 func (s *jobSync) create(ctx context.Context, creations []job.Creation) {
 	if len(creations) == 0 {
 		if s.action == "reconciling" {
@@ -131,7 +131,7 @@ func (s *jobSync) create(ctx context.Context, creations []job.Creation) {
 	s.updateCreateBackoff(rejection)
 }
 
-var errNameTaken = errors.New("the name belongs to a pod of somebody else")
+var errNameTaken = errors.New("the pod name is used by another owner")
 
 func (s *jobSync) createOne(ctx context.Context, c job.Creation) error {
 	p, err := job.NewPod(s.job, c)
@@ -169,11 +169,11 @@ func (s *jobSync) createOne(ctx context.Context, c job.Creation) error {
 	return nil
 }
 
-// existing returns the pod of that name if an earlier create of ours, whose answer was lost, has made it.
+// existing returns the named pod if the Job controls it, which means that an earlier create succeeded.
 func (s *jobSync) existing(ctx context.Context, name string) (*corev1.Pod, error) {
 	p, err := s.c.api.Pod(ctx, s.job.Namespace, name)
 	if err != nil {
-		return nil, fmt.Errorf("looking at the pod that has the name already: %w", err)
+		return nil, fmt.Errorf("reading the existing pod: %w", err)
 	}
 	if !metav1.IsControlledBy(p, s.job) {
 		return nil, errNameTaken
@@ -181,7 +181,7 @@ func (s *jobSync) existing(ctx context.Context, name string) (*corev1.Pod, error
 	return p, nil
 }
 
-// isNewCreateError reports whether an error in creating the pod of that name says more than the last event did.
+// isNewCreateError reports whether err differs from the last reported error in more than the pod name.
 func (s *jobSync) isNewCreateError(err error, name string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -193,8 +193,8 @@ func (s *jobSync) isNewCreateError(err error, name string) bool {
 	return true
 }
 
-// updateCreateBackoff waits longer and longer before a refused creation is tried again. A rejection is not a failed pod: it burns no back-off
-// and no worker. One before that time, as something else has happened to the Job, makes the wait no longer.
+// updateCreateBackoff schedules the retry of a rejected create with exponential backoff. Rejections do not count
+// against backoffLimit, and one in a sync that another event triggered does not extend the wait.
 func (s *jobSync) updateCreateBackoff(rejection error) {
 	if rejection == nil {
 		s.state.rejections, s.state.retryAt = 0, time.Time{}
@@ -214,7 +214,7 @@ func (s *jobSync) updateCreateBackoff(rejection error) {
 		wait = min(wait, time.Second<<n)
 	}
 	s.state.retryAt = now.Add(wait)
-	s.c.log.Info("Creation refused", "job", s.key, "err", rejection, "again", wait)
+	s.c.log.Info("Pod creation rejected", "job", s.key, "err", rejection, "retryIn", wait)
 	s.wake(wait, false)
 }
 

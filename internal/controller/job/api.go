@@ -19,24 +19,25 @@ import (
 	"github.com/drover-dev/drover/internal/kubeclient/partialmeta"
 )
 
-// jobAPI is what a Controller asks of the API server. Errors are those of client-go.
+// jobAPI is the part of the Kubernetes API that the controller uses. Errors are client-go's.
 type jobAPI interface {
-	// Job reads a Job from the API server itself.
+	// Job reads a Job, bypassing the cache.
 	Job(ctx context.Context, namespace, name string) (*batchv1.Job, error)
-	// StoreStatus writes j.Status, provided that the stored Job has j's resource version, and returns the new version.
+	// StoreStatus changes the status from before to j.Status if j's resource version is current, and returns the new
+	// one.
 	StoreStatus(ctx context.Context, j *batchv1.Job, before *batchv1.JobStatus) (resourceVersion string, err error)
-	// DeleteJob deletes a finished Job and waits for nothing; its pods go first.
+	// DeleteJob starts the foreground deletion of a Job, unless it has changed.
 	DeleteJob(ctx context.Context, j *batchv1.Job) error
 
 	Pod(ctx context.Context, namespace, name string) (*corev1.Pod, error)
 	CreatePod(ctx context.Context, p *corev1.Pod) (*corev1.Pod, error)
-	// DeletePod asks for one pod, and no other of its name, to be deleted with its own grace period.
+	// DeletePod deletes a pod by name and UID, with its own grace period.
 	DeletePod(ctx context.Context, namespace string, pod job.PodKey) error
-	// Untrack takes the tracking finalizer off one pod, provided that it has that resource version where one is given.
+	// Untrack removes the tracking finalizer. A non-empty resourceVersion is a precondition.
 	Untrack(ctx context.Context, namespace string, pod job.PodKey, resourceVersion string) error
-	// Adopt makes j the controller of an ownerless pod, and has it tracked if so asked.
+	// Adopt makes j the controller of an ownerless pod, and adds the tracking finalizer if a.Track is set.
 	Adopt(ctx context.Context, j *batchv1.Job, a job.Adoption) (*corev1.Pod, error)
-	// Release takes j's owner reference and the tracking finalizer off a pod.
+	// Release removes j's owner reference and the tracking finalizer.
 	Release(ctx context.Context, j *batchv1.Job, pod job.PodKey) (*corev1.Pod, error)
 }
 
@@ -80,8 +81,7 @@ func (c jobClient) DeletePod(ctx context.Context, namespace string, pod job.PodK
 	return c.client.CoreV1().Pods(namespace).Delete(ctx, pod.Name, metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &pod.UID}})
 }
 
-// podPatch is the part of a strategic merge patch that changes whose a pod is. Its UID makes the API server refuse it for
-// another pod of the same name.
+// podPatch is a strategic merge patch for a pod's owners and finalizers. The UID protects other pods of that name.
 type podPatch struct {
 	Metadata struct {
 		UID              types.UID `json:"uid"`
@@ -92,7 +92,7 @@ type podPatch struct {
 	} `json:"metadata"`
 }
 
-// of returns the patch for one pod, as it is sent.
+// of encodes the patch for one pod.
 func (p podPatch) of(pod job.PodKey) ([]byte, error) {
 	p.Metadata.UID = pod.UID
 	body, err := json.Marshal(p)

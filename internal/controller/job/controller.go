@@ -54,7 +54,7 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// Validate reports every setting that makes no sense.
+// Validate reports every invalid setting.
 func (c Config) Validate() error {
 	var errs []error
 	if c.Workers < 0 {
@@ -93,8 +93,7 @@ type Controller struct {
 	freed   reconcile.States[types.UID, struct{}] // pods whose finalizer removal the cache does not show yet
 }
 
-// New returns a controller that follows Jobs and pods through caches and writes through client. It starts nothing; caches
-// must be started by the caller.
+// New returns a controller that reads from caches and writes through client. The caller must start caches.
 func New(cfg Config, client kubernetes.Interface, caches *informers.KubeCaches, events reconcile.EventSink, c clock.WithTicker, log *slog.Logger) (*Controller, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("configuring the Job controller: %w", err)
@@ -159,5 +158,5 @@ func (c *Controller) Run(ctx context.Context) error {
 	})
 }
 
-// Ready is closed once the controller knows the cluster and works.
+// Ready is closed once the caches have synced.
 func (c *Controller) Ready() <-chan struct{} { return c.runner.Ready() }

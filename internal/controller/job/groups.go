@@ -25,18 +25,18 @@ import (
 
 // Names of indexes over Workloads and PodGroups.
 const (
-	workloadsByOwner = "owner" // by who they say their pods belong to
+	workloadsByOwner = "owner" // by spec.controllerRef
 	podGroupsByOwner = "owner" // by the UID of their controller
 )
 
-// jobGroups keeps the Workloads and PodGroups of Jobs, by which kube-scheduler knows which pods belong together.
+// jobGroups manages the Workloads and PodGroups that kube-scheduler uses to group a Job's pods.
 type jobGroups struct {
 	client    schedulingclient.SchedulingV1beta1Interface
 	workloads cache.Indexer
 	podGroups cache.Indexer
 }
 
-// newJobGroups returns what follows the Workloads and PodGroups of caches, and what tells that it is up to date.
+// newJobGroups also returns the caches to wait for.
 func newJobGroups(client kubernetes.Interface, caches *informers.KubeCaches) (*jobGroups, []cache.InformerSynced, error) {
 	workloads, podGroups := caches.Workloads(), caches.PodGroups()
 	err := errors.Join(
@@ -65,8 +65,7 @@ func ownerKey(namespace string, o job.WorkloadOwner) string {
 	return namespace + "/" + o.APIGroup + "/" + o.Kind + "/" + o.Name
 }
 
-// of returns what there is of a Job's groups: what the caches hold, and what was written since. What they know of is forgotten in written:
-// if they do not hold it, it is gone.
+// of returns a Job's cached groups, overlaid with written. It drops from written what the caches have caught up with.
 func (g *jobGroups) of(j *batchv1.Job, written *job.Grouping) (job.Grouping, error) {
 	var all job.Grouping
 	seen := informers.SeenVersion(g.workloads, j.Namespace)
@@ -97,7 +96,7 @@ func (g *jobGroups) of(j *batchv1.Job, written *job.Grouping) (job.Grouping, err
 	return all, nil
 }
 
-// withNewer returns list with object in it, in the place of an older version of itself.
+// withNewer adds object to list, replacing an older version of it.
 func withNewer[T metav1.Object](list []T, object T) []T {
 	for i, have := range list {
 		if have.GetUID() != object.GetUID() {
@@ -111,7 +110,7 @@ func withNewer[T metav1.Object](list []T, object T) []T {
 	return append(list, object)
 }
 
-// group sees to the Workload and the PodGroup of the Job, and notes which PodGroup its pods are to join.
+// group reconciles the Job's Workload and PodGroup and sets s.podGroup.
 func (s *jobSync) group(ctx context.Context) error {
 	s.podGroup = ""
 	if s.c.groups == nil || job.GroupModeOf(s.job) == job.Ungrouped || s.job.DeletionTimestamp != nil {
@@ -144,7 +143,7 @@ func (s *jobSync) group(ctx context.Context) error {
 	return fmt.Errorf("grouping the pods of Job %s: its Workload and PodGroup keep changing", s.key)
 }
 
-// takeGroupStep carries out one write, and keeps the answer until the caches have it. It reports false where there is none to do.
+// takeGroupStep performs the step's write, if it has one, and keeps the result until the caches have it.
 func (s *jobSync) takeGroupStep(ctx context.Context, step job.GroupStep) (wrote bool, err error) {
 	workloads, podGroups := s.c.groups.client.Workloads(s.job.Namespace), s.c.groups.client.PodGroups(s.job.Namespace)
 	var workload *schedulingv1beta1.Workload

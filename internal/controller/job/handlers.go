@@ -15,8 +15,8 @@ import (
 	"github.com/drover-dev/drover/internal/core/podstate"
 )
 
-// The handlers do no work: they note what has happened where the worker will look, and wake it if it could matter. A change
-// that only moves numbers wakes it lazily; one that no decision depends on does not wake it.
+// The handlers only record pod events in the Job's state and enqueue the Job: after a short delay if only a counter is
+// affected, and not at all if no decision depends on the change.
 
 func (c *Controller) jobAdded(j *batchv1.Job) {
 	if c.managedElsewhere(j) {
@@ -56,7 +56,7 @@ func (c *Controller) jobUpdated(before, after *batchv1.Job) {
 			c.freeFinished(after)
 		}
 	case before.Generation == after.Generation && c.isOwnWrite(after):
-		// Our own status coming back.
+		// The event for our own status write.
 	default:
 		c.queue.Add(reconcile.KeyOf(after))
 	}
@@ -70,8 +70,7 @@ func (c *Controller) jobDeleted(j *batchv1.Job) {
 	}
 }
 
-// freeOwnerless has the ownerless pods that j would have adopted looked at again, now that it will not: when they lost their
-// owner, the cache may not yet have known what has become of j.
+// freeOwnerless enqueues the ownerless pods that kept their finalizer because j was expected to adopt them.
 func (c *Controller) freeOwnerless(j *batchv1.Job) {
 	pods, err := c.podsFor(j)
 	if err != nil {
@@ -90,12 +89,11 @@ func (c *Controller) isOwnWrite(j *batchv1.Job) bool {
 	return state != nil && state.overlay.IsOwnWrite(j)
 }
 
-// freeFinished has what is left of a finished Job looked after: its memory goes, and pods that still carry the tracking
-// finalizer lose it.
+// freeFinished drops the state of a finished Job and enqueues its pods that still have the tracking finalizer.
 func (c *Controller) freeFinished(j *batchv1.Job) {
 	c.freeOwnerless(j)
 	if c.isClosing(j) {
-		return // the worker that has written its end is at it
+		return // the worker that wrote the terminal status does this
 	}
 	c.states.Delete(j.UID)
 	tracked, err := c.pods.ByIndex(informers.PodsOfJob, string(j.UID))
@@ -115,7 +113,7 @@ func (c *Controller) isClosing(j *batchv1.Job) bool {
 	return state != nil && state.isClosing()
 }
 
-// elsewhere reports whether another controller looks after j.
+// managedElsewhere reports whether another controller manages j.
 func (c *Controller) managedElsewhere(j *batchv1.Job) bool {
 	return job.ManagedElsewhere(j, c.cfg.OnlyMarked)
 }
@@ -190,7 +188,7 @@ func (c *Controller) podDeleted(p *corev1.Pod) {
 	c.noteFor(ref, podChange{pod: p, gone: true})
 	wake := promptly
 	if podstate.IsFinished(p) && !job.IsTracked(p) {
-		wake = lazily // it was counted before it went
+		wake = lazily // already counted
 	}
 	c.wake(p, wake)
 }
@@ -217,7 +215,7 @@ func (c *Controller) noteJob(j *batchv1.Job, change podChange) {
 	c.queue.Add(reconcile.KeyOf(j))
 }
 
-// wakeup says how soon a Job must be looked at.
+// wakeup is how soon a Job must be synced.
 type wakeup int
 
 const (
@@ -226,7 +224,7 @@ const (
 	promptly
 )
 
-// relevance says how soon the Job of a pod must be looked at after this change of the pod.
+// relevance returns how soon a pod update requires a sync.
 func relevance(before, after *corev1.Pod) wakeup {
 	switch {
 	case before.Status.Phase != after.Status.Phase && podstate.IsFinished(after),
@@ -244,7 +242,7 @@ func relevance(before, after *corev1.Pod) wakeup {
 	return never
 }
 
-// wake has the Job that controls p looked at. Where there is none that goes on, p itself may need to be let go.
+// wake enqueues the Job that controls p. If that Job is finished or gone, it enqueues p as an orphan.
 func (c *Controller) wake(p *corev1.Pod, when wakeup) {
 	j := c.controllingJob(p)
 	if j == nil || job.Finished(j) != nil {
@@ -265,7 +263,7 @@ func (c *Controller) wake(p *corev1.Pod, when wakeup) {
 	}
 }
 
-// countTracked keeps the metric of pods that have ended and still carry the tracking finalizer.
+// countTracked updates the metric of finished pods that have the tracking finalizer.
 func countTracked(before, after *corev1.Pod) {
 	was := before != nil && podstate.IsFinished(before) && job.IsTracked(before)
 	is := after != nil && podstate.IsFinished(after) && job.IsTracked(after)

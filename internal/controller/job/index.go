@@ -17,7 +17,7 @@ import (
 // Names of indexes over the Jobs in the cache.
 const (
 	jobsByUID              = "uid"
-	jobsWithManualSelector = "manualSelector" // whose selector is their author's own, by namespace
+	jobsWithManualSelector = "manualSelector" // by namespace
 )
 
 var jobIndexers = cache.Indexers{
@@ -48,7 +48,7 @@ func (c *Controller) jobByUID(uid types.UID) *batchv1.Job {
 	return found[0].(*batchv1.Job)
 }
 
-// controllingJob returns the Job that p's controller reference means, or nil.
+// controllingJob returns the cached Job that controls p, or nil.
 func (c *Controller) controllingJob(p *corev1.Pod) *batchv1.Job {
 	ref := metav1.GetControllerOfNoCopy(p)
 	if ref == nil || ref.Kind != "Job" {

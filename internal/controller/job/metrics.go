@@ -7,55 +7,55 @@ import (
 
 	"k8s.io/component-base/metrics"
 	"k8s.io/component-base/metrics/legacyregistry"
-	_ "k8s.io/component-base/metrics/prometheus/workqueue" // the metrics workqueue_*, by the names of the queues
+	_ "k8s.io/component-base/metrics/prometheus/workqueue" // registers the workqueue_* metrics
 )
 
 // The metrics of the Job and TTL controllers of Kubernetes v1.37, by the same names and with the same labels.
 var (
 	jobSyncDuration = metrics.NewHistogramVec(&metrics.HistogramOpts{
 		Subsystem: jobSubsystem, Name: "job_sync_duration_seconds",
-		Help:    "Time that one look at a Job took, by what it came to",
+		Help:    "Duration of Job syncs",
 		Buckets: metrics.ExponentialBuckets(0.004, 2, 15), StabilityLevel: metrics.STABLE,
 	}, []string{"completion_mode", "result", "action"})
 	jobSyncs = metrics.NewCounterVec(&metrics.CounterOpts{
 		Subsystem: jobSubsystem, Name: "job_syncs_total",
-		Help: "Looks at Jobs, by what they came to", StabilityLevel: metrics.STABLE,
+		Help: "Number of Job syncs", StabilityLevel: metrics.STABLE,
 	}, []string{"completion_mode", "result", "action"})
 	jobsFinished = metrics.NewCounterVec(&metrics.CounterOpts{
 		Subsystem: jobSubsystem, Name: "jobs_finished_total",
-		Help: "Jobs that have ended, by how and why", StabilityLevel: metrics.STABLE,
+		Help: "Number of finished Jobs", StabilityLevel: metrics.STABLE,
 	}, []string{"completion_mode", "result", "reason"})
 	jobPodsFinished = metrics.NewCounterVec(&metrics.CounterOpts{
 		Subsystem: jobSubsystem, Name: "job_pods_finished_total",
-		Help: "Pods counted as ended, by how", StabilityLevel: metrics.STABLE,
+		Help: "Number of finished pods that were counted in a Job status", StabilityLevel: metrics.STABLE,
 	}, []string{"completion_mode", "result"})
 	podFailuresHandled = metrics.NewCounterVec(&metrics.CounterOpts{
 		Subsystem: jobSubsystem, Name: "pod_failures_handled_by_failure_policy_total",
-		Help: "Failed pods that a rule of their Job's podFailurePolicy has matched, by its action", StabilityLevel: metrics.BETA,
+		Help: "Number of failed pods that matched a podFailurePolicy rule", StabilityLevel: metrics.BETA,
 	}, []string{"action"})
 	terminatedPodsTracked = metrics.NewCounterVec(&metrics.CounterOpts{
 		Subsystem: jobSubsystem, Name: "terminated_pods_tracking_finalizer_total",
-		Help: "Pods that have ended while they carry the tracking finalizer (add), and that have lost it or gone (delete)", StabilityLevel: metrics.BETA,
+		Help: "Number of pods that finished with the tracking finalizer (add), and that then lost it or were deleted (delete)", StabilityLevel: metrics.BETA,
 	}, []string{"event"})
 	jobsByExternalController = metrics.NewCounterVec(&metrics.CounterOpts{
 		Subsystem: jobSubsystem, Name: "jobs_by_external_controller_total",
-		Help: "Jobs that another controller looks after, by its name", StabilityLevel: metrics.ALPHA,
+		Help: "Number of Jobs managed by another controller", StabilityLevel: metrics.ALPHA,
 	}, []string{"controller_name"})
 	jobFinishedIndexes = metrics.NewCounterVec(&metrics.CounterOpts{
 		Subsystem: jobSubsystem, Name: "job_finished_indexes_total",
-		Help: "Indexes that have succeeded or failed for good, by whether each has a back-off limit of its own", StabilityLevel: metrics.ALPHA,
+		Help: "Number of indexes that succeeded or failed permanently", StabilityLevel: metrics.ALPHA,
 	}, []string{"status", "backoffLimit"})
 	jobPodsCreation = metrics.NewCounterVec(&metrics.CounterOpts{
 		Subsystem: jobSubsystem, Name: "job_pods_creation_total",
-		Help: "Creations of pods, by why and with what success", StabilityLevel: metrics.ALPHA,
+		Help: "Number of pod create requests", StabilityLevel: metrics.ALPHA,
 	}, []string{"reason", "status"})
 	staleSyncSkips = metrics.NewCounterVec(&metrics.CounterOpts{
 		Subsystem: jobSubsystem, Name: "stale_sync_skips_total",
-		Help: "Looks at Jobs that were put off because the outcome of an earlier write was not known yet", StabilityLevel: metrics.ALPHA,
+		Help: "Number of Job syncs postponed because the outcome of an earlier write was unknown", StabilityLevel: metrics.ALPHA,
 	}, []string{"group", "resource"})
 	ttlDeletionDuration = metrics.NewHistogram(&metrics.HistogramOpts{
 		Subsystem: "ttl_after_finished_controller", Name: "job_deletion_duration_seconds",
-		Help:    "Time between a Job's expiry and its deletion",
+		Help:    "Time from the expiry of a Job to its deletion",
 		Buckets: metrics.ExponentialBuckets(0.1, 2, 14), StabilityLevel: metrics.ALPHA,
 	})
 )

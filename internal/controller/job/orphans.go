@@ -19,8 +19,8 @@ import (
 	"github.com/drover-dev/drover/internal/core/job"
 )
 
-// Keys of the orphan queue name one pod, "pod/<namespace>/<name>", or all pods of a Job that has ended or is gone,
-// "job/<namespace>/<UID>".
+// An orphan queue key names one pod, "<namespace>/pod/<name>", or all pods of a finished or deleted Job,
+// "<namespace>/job/<UID>".
 
 func podOrphanKey(p metav1.Object) string { return p.GetNamespace() + "/pod/" + p.GetName() }
 func jobOrphanKey(j *batchv1.Job) string  { return j.Namespace + "/job/" + string(j.UID) }
@@ -30,7 +30,7 @@ func splitOrphanKey(key string) (kind, namespace, value string) {
 	return kind, namespace, value
 }
 
-// syncOrphans lets go of pods that carry the tracking finalizer for nobody.
+// syncOrphans removes the tracking finalizer from pods that no Job will count.
 func (c *Controller) syncOrphans(ctx context.Context, key string) error {
 	kind, namespace, value := splitOrphanKey(key)
 	if kind == "pod" {
@@ -50,10 +50,10 @@ func (c *Controller) syncOrphans(ctx context.Context, key string) error {
 			c.orphans.AddRateLimited(podOrphanKey(p))
 		}
 	})
-	return nil // each pod that is left has a key of its own now
+	return nil // failed pods are retried under their own keys
 }
 
-// freeOrphan takes the tracking finalizer off p unless a Job will still count it.
+// freeOrphan removes the tracking finalizer unless a Job will still count p.
 func (c *Controller) freeOrphan(ctx context.Context, p *corev1.Pod) error {
 	if !job.IsTracked(p) || c.freed.Get(p.UID) != nil {
 		return nil
@@ -73,28 +73,27 @@ func (c *Controller) freeOrphan(ctx context.Context, p *corev1.Pod) error {
 	}
 	err := c.api.Untrack(ctx, p.Namespace, job.PodKey{Name: p.Name, UID: p.UID}, p.ResourceVersion)
 	if err != nil && !apierrors.IsNotFound(err) {
-		return fmt.Errorf("taking the tracking finalizer off orphan pod %s: %w", reconcile.KeyOf(p), err)
+		return fmt.Errorf("removing the tracking finalizer from orphan pod %s: %w", reconcile.KeyOf(p), err)
 	}
 	return nil
 }
 
-// willBeAdopted reports whether a Job that goes on selects the ownerless pod p, and will count it.
+// willBeAdopted reports whether an unfinished Job selects the ownerless pod p.
 //
-// Differs: upstream takes the finalizer off all the same, and puts it back when it adopts the pod; a pod that ends in between
-// is lost.
+// Differs: upstream removes the finalizer and restores it on adoption, losing a pod that finishes in between.
 func (c *Controller) willBeAdopted(p *corev1.Pod) bool {
 	return metav1.GetControllerOfNoCopy(p) == nil && slices.ContainsFunc(c.claimants(p), func(j *batchv1.Job) bool {
 		return job.Finished(j) == nil && j.DeletionTimestamp == nil && !c.managedElsewhere(j)
 	})
 }
 
-// errOwnerNotCached says that the cache does not know a Job which exists.
+// errOwnerNotCached means that the Job cache lags behind the pod cache.
 var errOwnerNotCached = errors.New("its Job exists and is not in the cache yet")
 
-// confirmOwnerDeleted reports whether the Job that p's controller reference means is gone, also according to the API server: a Job
-// that the cache does not know yet would miss the pod in its count.
+// confirmOwnerDeleted asks the API server whether p's Job is gone. A Job that is only missing from the cache must still
+// be able to count the pod.
 //
-// Differs: upstream believes its cache.
+// Differs: upstream trusts its cache.
 func (c *Controller) confirmOwnerDeleted(ctx context.Context, p *corev1.Pod) (bool, error) {
 	ref := metav1.GetControllerOfNoCopy(p)
 	if ref == nil || c.states.isDeleted(ref.UID) {
@@ -103,21 +102,21 @@ func (c *Controller) confirmOwnerDeleted(ctx context.Context, p *corev1.Pod) (bo
 	j, err := c.api.Job(ctx, p.Namespace, ref.Name)
 	switch {
 	case apierrors.IsNotFound(err), err == nil && j.UID != ref.UID:
-		if c.jobByUID(ref.UID) == nil { // the reference of a pod in another namespace may name a Job that goes on
+		if c.jobByUID(ref.UID) == nil { // a pod can carry the UID of a live Job in another namespace
 			c.states.markDeleted(ref.UID)
 		}
 		return true, nil
 	case err != nil:
-		return false, fmt.Errorf("making sure that the Job of orphan pod %s is gone: %w", reconcile.KeyOf(p), err)
+		return false, fmt.Errorf("checking that the Job of orphan pod %s is gone: %w", reconcile.KeyOf(p), err)
 	}
-	return false, fmt.Errorf("letting go of pod %s: %w", reconcile.KeyOf(p), errOwnerNotCached)
+	return false, fmt.Errorf("releasing pod %s: %w", reconcile.KeyOf(p), errOwnerNotCached)
 }
 
-// noteFreed has a pod that was let go not looked at again until the cache knows.
+// noteFreed prevents a second finalizer removal while the pod cache lags behind the Job cache.
 func (c *Controller) noteFreed(namespace string, pod job.PodKey) {
 	c.freed.Ensure(pod.UID, nil)
 	o, exists, err := c.pods.GetByKey(namespace + "/" + pod.Name)
 	if err != nil || !exists || o.(*corev1.Pod).UID != pod.UID || !job.IsTracked(o.(*corev1.Pod)) {
-		c.freed.Delete(pod.UID) // the watch was faster than the answer
+		c.freed.Delete(pod.UID) // the watch event came before the response
 	}
 }

@@ -40,7 +40,7 @@ type jobState struct {
 	warned                      []string // reasons
 }
 
-// podChange is one message of the watch.
+// podChange is one pod watch event.
 type podChange struct {
 	pod  *corev1.Pod
 	gone bool
@@ -64,7 +64,7 @@ func (s *jobState) isClosing() bool {
 	return s.closing
 }
 
-// expect notes that the watch will tell of a pod that we have made.
+// expect records a created pod, whose add event needs no sync.
 func (s *jobState) expect(uid types.UID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -74,7 +74,7 @@ func (s *jobState) expect(uid types.UID) {
 	s.created[uid] = true
 }
 
-// expected reports whether a pod that the watch tells of is one that we have made and know of already.
+// expected reports whether expect was called for the pod, and forgets it.
 func (s *jobState) expected(uid types.UID) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -83,7 +83,7 @@ func (s *jobState) expected(uid types.UID) bool {
 	return known
 }
 
-// catchUp brings the tracker up to what the watch has told.
+// catchUp applies the pending pod events to the tracker.
 func (s *jobState) catchUp() {
 	s.mu.Lock()
 	changes := s.pending

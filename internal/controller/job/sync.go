@@ -21,13 +21,13 @@ import (
 	"github.com/drover-dev/drover/internal/core/podstate"
 )
 
-// maxRounds bounds how often one sync writes the status; what is left then is for the next.
+// maxRounds limits the status writes of one sync.
 const maxRounds = 4
 
-// unseenCheck is how long a pod that only our own create has told of may stay unconfirmed before the cache is asked again.
+// unseenCheck is how often a created pod that has not appeared in the cache is checked.
 const unseenCheck = 5 * time.Second
 
-// syncJob looks at one Job and does what is to be done now.
+// syncJob reconciles one Job.
 func (c *Controller) syncJob(ctx context.Context, key string) error {
 	cached, err := c.cachedJob(key)
 	if err != nil || cached == nil {
@@ -37,7 +37,7 @@ func (c *Controller) syncJob(ctx context.Context, key string) error {
 		return nil
 	}
 	if job.Finished(cached) != nil {
-		return nil // before anything is remembered of it: nobody would forget that
+		return nil // before creating state that no later event would drop
 	}
 	state := c.states.begin(cached.UID)
 	if state == nil {
@@ -62,13 +62,13 @@ func (c *Controller) syncJob(ctx context.Context, key string) error {
 	return err
 }
 
-// initTracker makes the tracker of a Job from the pods in the cache. What the watch tells meanwhile is noted already.
+// initTracker builds the tracker from the cached pods. Concurrent events are already recorded in state.pending.
 func (c *Controller) initTracker(ctx context.Context, state *jobState, j *batchv1.Job) error {
 	tracker, err := job.NewPodTracker(j)
 	if err != nil {
 		return err
 	}
-	// Another process may have counted pods in j that are still shown as before.
+	// After a failover, the pod cache may not show yet which pods the previous leader counted.
 	behind := j.Status.Succeeded+j.Status.Failed > 0 && !informers.IsKnown(j, informers.SeenVersion(c.pods, j.Namespace))
 	pods, err := c.podsFor(j)
 	if err != nil {
@@ -81,7 +81,7 @@ func (c *Controller) initTracker(ctx context.Context, state *jobState, j *batchv
 				continue
 			}
 			if err != nil {
-				return fmt.Errorf("finding out whether pod %q was counted: %w", p.Name, err)
+				return fmt.Errorf("checking whether pod %q was counted: %w", p.Name, err)
 			}
 			p = live
 		}
@@ -91,7 +91,7 @@ func (c *Controller) initTracker(ctx context.Context, state *jobState, j *batchv
 	return nil
 }
 
-// jobSync is one look at one Job.
+// jobSync is one sync of one Job.
 type jobSync struct {
 	c     *Controller
 	key   string
@@ -100,12 +100,12 @@ type jobSync struct {
 	began time.Time
 
 	extras   job.Extras
-	podGroup string // what new pods join; ""
+	podGroup string // the PodGroup of new pods, if any
 	action   string // for the metrics
 	wakeIn   time.Duration
 	lazy     bool
 
-	mu   sync.Mutex // guards tracker, errs and wake while requests run beside each other
+	mu   sync.Mutex // guards state, errs and wakeIn during concurrent requests
 	errs []error
 }
 
@@ -114,7 +114,7 @@ func (s *jobSync) run(ctx context.Context) error {
 	tracker := s.state.tracker
 	s.state.catchUp()
 	if err := tracker.Follow(s.job); err != nil {
-		return fmt.Errorf("following Job %s: %w", s.key, err)
+		return fmt.Errorf("tracking the pods of Job %s: %w", s.key, err)
 	}
 	if job.IsSuspended(s.job) {
 		tracker.Pause()
@@ -158,7 +158,7 @@ func (s *jobSync) run(ctx context.Context) error {
 		return errors.Join(s.errs...)
 	}
 	if s.state.tracker == nil {
-		return nil // the Job has ended
+		return nil // the Job has finished
 	}
 	s.wake(plan.After, false)
 	if len(tracker.Unseen()) > 0 {
@@ -174,7 +174,7 @@ func (s *jobSync) observed() job.Observed {
 	}
 }
 
-// readExtras reads what the annotations of the Job ask for, and says once what is wrong with them.
+// readExtras parses the Job's annotations and reports each set of problems once.
 func (s *jobSync) readExtras() {
 	var problems []string
 	s.extras, problems = job.ExtrasOf(s.job)
@@ -185,7 +185,7 @@ func (s *jobSync) readExtras() {
 	s.state.annotationErrors = text
 }
 
-// wake asks for the next look after d at the latest; 0 asks for nothing.
+// wake requests another sync within d. It ignores 0.
 func (s *jobSync) wake(d time.Duration, lazy bool) {
 	if d > 0 && (s.wakeIn == 0 || d < s.wakeIn) {
 		s.wakeIn, s.lazy = d, lazy
@@ -202,7 +202,7 @@ func (s *jobSync) arm() {
 	}
 }
 
-// dropUnseen forgets pods that we have made and that are gone before the watch has told of them.
+// dropUnseen forgets created pods that were deleted before the watch delivered them.
 func (s *jobSync) dropUnseen() {
 	unseen := s.state.tracker.Unseen()
 	if len(unseen) == 0 {
@@ -214,13 +214,13 @@ func (s *jobSync) dropUnseen() {
 			continue
 		}
 		if informers.IsKnown(p, seen) {
-			s.c.log.Debug("Pod is gone before it was seen", "job", s.key, "pod", reconcile.KeyOf(p))
+			s.c.log.Debug("Pod was deleted before the watch delivered it", "job", s.key, "pod", reconcile.KeyOf(p))
 			s.state.tracker.Gone(p.UID)
 		}
 	}
 }
 
-// resolve finds out what has become of creations whose answer was lost.
+// resolve determines the outcome of creates whose response was lost.
 func (s *jobSync) resolve(ctx context.Context) error {
 	for name := range s.state.unresolved {
 		p, err := s.c.api.Pod(ctx, s.job.Namespace, name)
@@ -228,7 +228,7 @@ func (s *jobSync) resolve(ctx context.Context) error {
 		case apierrors.IsNotFound(err):
 		case err != nil:
 			staleSyncSkips.WithLabelValues("", "pods").Inc()
-			return fmt.Errorf("finding out whether pod %q was created: %w", name, err)
+			return fmt.Errorf("checking whether pod %q was created: %w", name, err)
 		case metav1.IsControlledBy(p, s.job):
 			s.state.tracker.Created(p)
 		default:
@@ -239,23 +239,23 @@ func (s *jobSync) resolve(ctx context.Context) error {
 	return nil
 }
 
-// claim adopts and releases pods. It stops the sync at the first one that cannot be: nothing must be counted before.
+// claim adopts and releases pods. A failure stops the sync, because counting depends on ownership.
 func (s *jobSync) claim(ctx context.Context) error {
 	claims := job.Claim(s.state.tracker)
 	if len(claims.Adopt) > 0 {
 		live, err := s.c.api.Job(ctx, s.job.Namespace, s.job.Name)
 		switch {
 		case err != nil:
-			return fmt.Errorf("making sure that Job %s may adopt pods: %w", s.key, err)
+			return fmt.Errorf("checking that Job %s may adopt pods: %w", s.key, err)
 		case live.UID != s.job.UID:
-			return fmt.Errorf("adopting pods for Job %s: it was replaced by another of its name", s.key)
+			return fmt.Errorf("adopting pods for Job %s: it was replaced by a Job of the same name", s.key)
 		case live.DeletionTimestamp != nil:
 			return fmt.Errorf("adopting pods for Job %s: it is being deleted since %v", s.key, live.DeletionTimestamp)
 		}
 	}
 	for _, a := range claims.Adopt {
 		p, err := s.c.api.Adopt(ctx, s.job, a)
-		if apierrors.IsConflict(err) && reconcile.IsGone(err) { // it is not as it was: look again
+		if apierrors.IsConflict(err) && reconcile.IsGone(err) { // the pod has changed
 			p, err = s.c.api.Pod(ctx, s.job.Namespace, a.Pod.Name)
 			s.wake(time.Millisecond, false)
 		}
@@ -272,8 +272,7 @@ func (s *jobSync) claim(ctx context.Context) error {
 	return nil
 }
 
-// claimed tells the tracker of the answer to an adoption or release. A pod that is no more, or not the one that was meant, is
-// no failure.
+// claimed applies the result of an adoption or release. A pod that is gone or has another owner is not an error.
 func (s *jobSync) claimed(p *corev1.Pod, pod job.PodKey, err error) error {
 	switch {
 	case err == nil && p.UID == pod.UID:
@@ -286,8 +285,8 @@ func (s *jobSync) claimed(p *corev1.Pod, pod job.PodKey, err error) error {
 	return nil
 }
 
-// account brings the stored status up to date, as soon as its cadence allows, and takes the finalizers off the pods that it
-// has named. It reports false where the status could not be stored because somebody else has changed the Job.
+// account writes the status when the cadence allows it, and removes the finalizers of the pods that it lists. It
+// returns false if the write conflicted.
 func (s *jobSync) account(ctx context.Context) (upToDate bool, err error) {
 	cadence := job.Cadence{Batch: s.c.cfg.BatchPeriod, Gauge: s.c.cfg.PodCountUpdateDelay}
 	for round := range maxRounds {
@@ -318,15 +317,15 @@ func (s *jobSync) account(ctx context.Context) (upToDate bool, err error) {
 			return true, nil
 		}
 		if len(s.errs) > 0 {
-			return true, nil // to be tried again; what was done stands
+			return true, nil // the sync fails and is retried
 		}
 	}
 	s.wake(time.Millisecond, false)
 	return true, nil
 }
 
-// close ends the memory of a Job that has ended. What was written stays until the cache knows of it, so that a late message of
-// the watch cannot wake the Job up again.
+// close releases the state of a finished Job. The overlay stays until the cache shows the terminal status, so that a
+// late event cannot restart the Job.
 func (s *jobSync) close() {
 	s.state.tracker = nil
 	s.state.setClosing(false)
@@ -335,8 +334,7 @@ func (s *jobSync) close() {
 	}
 }
 
-// store writes the status of a, then tells the world what it makes true. It reports false where somebody else has changed the
-// Job: it is looked at afresh then.
+// store writes the status, then emits its events and metrics. It returns false if the write failed or conflicted.
 func (s *jobSync) store(ctx context.Context, a job.Accounting) (stored bool, err error) {
 	next := &batchv1.Job{ObjectMeta: s.job.ObjectMeta, Spec: s.job.Spec, Status: *a.Status}
 	if a.Final != nil {
@@ -353,7 +351,7 @@ func (s *jobSync) store(ctx context.Context, a job.Accounting) (stored bool, err
 	s.state.overlay.RecordWrite(next)
 	s.state.lastWrite, s.state.dirtySince = s.c.clock.Now(), time.Time{}
 	if err := s.state.tracker.Follow(next); err != nil {
-		return false, fmt.Errorf("following Job %s: %w", s.key, err)
+		return false, fmt.Errorf("tracking the pods of Job %s: %w", s.key, err)
 	}
 	s.c.log.Debug("Stored status", "job", s.key, "because", a.Because, "active", next.Status.Active, "succeeded", next.Status.Succeeded, "failed", next.Status.Failed)
 	measureStatus(next, before, a.Final)
@@ -363,8 +361,8 @@ func (s *jobSync) store(ctx context.Context, a job.Accounting) (stored bool, err
 	return true, nil
 }
 
-// reopen takes back that this worker looks after the end of the Job. Where the status was stored all the same and the watch has told of
-// the end meanwhile, what is left of the Job was left to this worker.
+// reopen clears the closing flag after a failed write. If the write was applied after all, the event handler may have
+// left the cleanup to this worker.
 func (s *jobSync) reopen() {
 	s.state.setClosing(false)
 	if cached := s.c.jobByUID(s.job.UID); cached != nil && job.Finished(cached) != nil {
@@ -372,26 +370,25 @@ func (s *jobSync) reopen() {
 	}
 }
 
-// handleStatusError has the Job looked at as it really is, where a status was refused because somebody else has changed it.
+// handleStatusError rereads and enqueues the Job after a conflict.
 func (s *jobSync) handleStatusError(ctx context.Context, err error) error {
 	switch {
 	case apierrors.IsNotFound(err) && reconcile.IsGone(err):
-		return nil // deleted: the watch will tell
+		return nil // the delete event follows
 	case !apierrors.IsConflict(err):
-		return fmt.Errorf("storing the status of Job %s: %w", s.key, err)
+		return fmt.Errorf("writing the status of Job %s: %w", s.key, err)
 	}
 	live, getErr := s.c.api.Job(ctx, s.job.Namespace, s.job.Name)
 	// An unchanged version means that a webhook sent the 409, which must be retried with backoff.
 	if getErr != nil || live.UID != s.job.UID || live.ResourceVersion == s.job.ResourceVersion {
-		return fmt.Errorf("storing the status of Job %s: %w", s.key, err)
+		return fmt.Errorf("writing the status of Job %s: %w", s.key, err)
 	}
 	s.state.overlay.RecordRead(live)
 	s.c.queue.Add(s.key)
 	return nil
 }
 
-// untrack takes the tracking finalizer off pods. What does not work is tried again: by the next sync, or by the orphan queue
-// where the Job has ended.
+// untrack removes tracking finalizers. Failures are retried by the next sync or, for a finished Job, the orphan queue.
 func (s *jobSync) untrack(ctx context.Context, pods []job.Untracking, final bool) {
 	s.c.slots.Each(s.job.Namespace, len(pods), func(i int) {
 		err := s.untrackOne(ctx, pods[i].Pod)
@@ -408,7 +405,7 @@ func (s *jobSync) untrack(ctx context.Context, pods []job.Untracking, final bool
 			s.c.orphans.AddRateLimited(podOrphanKey(&metav1.ObjectMeta{Namespace: s.job.Namespace, Name: pods[i].Pod.Name}))
 			return
 		}
-		s.fail(fmt.Errorf("taking the tracking finalizer off pod %q: %w", pods[i].Pod.Name, err))
+		s.fail(fmt.Errorf("removing the tracking finalizer from pod %q: %w", pods[i].Pod.Name, err))
 	})
 }
 
@@ -429,7 +426,7 @@ func (s *jobSync) fail(err error) {
 	s.errs = append(s.errs, err)
 }
 
-// measure keeps the metrics of the sync itself.
+// measure records the sync metrics.
 func (s *jobSync) measure(err error) {
 	result := "success"
 	if err != nil {
@@ -447,7 +444,7 @@ func completionMode(j *batchv1.Job) string {
 	return string(batchv1.NonIndexedCompletion)
 }
 
-// measureStatus keeps the metrics that follow from a stored status.
+// measureStatus records the metrics of a status write.
 func measureStatus(j *batchv1.Job, before *batchv1.JobStatus, final *batchv1.JobCondition) {
 	mode, after := completionMode(j), &j.Status
 	if n := after.Succeeded - before.Succeeded; n > 0 {

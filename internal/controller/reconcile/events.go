@@ -6,7 +6,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 )
 
-// EventSink tells users of what has happened to an object. It must not block; client-go's recorders are eventSinks.
+// EventSink emits Kubernetes events without blocking. client-go's recorders implement it.
 type EventSink interface {
 	Event(object runtime.Object, eventType, reason, message string)
 }

@@ -40,6 +40,7 @@ func Work(ctx context.Context, q KeyQueue, sync func(ctx context.Context, key st
 	}
 }
 
+// ErrPanic marks the error of a sync that panicked.
 var ErrPanic = errors.New("panic")
 
 // Safely calls sync and turns a panic into an error, so that one object cannot stop the controller.
@@ -61,8 +62,8 @@ func KeyOf(o interface {
 	return o.GetNamespace() + "/" + o.GetName()
 }
 
-// HandlerOf returns the handler of one kind. A watch that was broken off may have missed that one object has gone and another has come by its
-// name, which client-go tells as an update: here it is told as what it was.
+// HandlerOf returns a typed event handler. After a relist, client-go reports an object that was replaced under the same
+// name as an update; the handler reports a delete and an add.
 func HandlerOf[T metav1.Object](added func(T), updated func(before, after T), deleted func(T)) cache.ResourceEventHandler {
 	return cache.ResourceEventHandlerFuncs{
 		AddFunc: func(o any) { added(o.(T)) },
@@ -78,20 +79,20 @@ func HandlerOf[T metav1.Object](added func(T), updated func(before, after T), de
 	}
 }
 
-// SameVersion reports whether two states of an object are the same version of it.
+// SameVersion reports whether two objects have the same resource version.
 func SameVersion(a, b any) bool {
 	ma, errA := meta.Accessor(a)
 	mb, errB := meta.Accessor(b)
 	return errA == nil && errB == nil && ma.GetResourceVersion() == mb.GetResourceVersion()
 }
 
-// IsAsNew reports whether a is at least as new as b. Versions that cannot be compared are taken for newer.
+// IsAsNew reports whether a is at least as new as b, or their versions cannot be compared.
 func IsAsNew(a, b metav1.Object) bool {
 	c, err := resourceversion.CompareResourceVersion(a.GetResourceVersion(), b.GetResourceVersion())
 	return err != nil || c >= 0
 }
 
-// SameConditions reports whether two lists of conditions say the same.
+// SameConditions compares conditions by type, status, reason and message.
 func SameConditions(a, b []scheduling.PodGroupCondition) bool {
 	return slices.EqualFunc(a, b, func(a, b scheduling.PodGroupCondition) bool {
 		return a.Type == b.Type && a.Status == b.Status && a.Reason == b.Reason && a.Message == b.Message

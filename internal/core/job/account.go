@@ -20,35 +20,35 @@ type Urgency int
 
 // The urgencies, each more urgent than the one before.
 const (
-	Nothing Urgency = iota // the stored status says it all
-	Gauges                 // only numbers that come and go: active, ready, terminating, the first start time
-	Counts                 // pods have ended or were counted
-	AtOnce                 // a condition, the end of the Job, or a list that is full
+	Nothing Urgency = iota // the stored status is current
+	Gauges                 // only active, ready or terminating changed
+	Counts                 // pods finished or were counted
+	AtOnce                 // the first status, a condition, all pods ready, or a full uncounted list
 )
 
-// Accounting is what the status must say once the world is as observed.
+// Accounting is the status to write and the actions that follow it.
 type Accounting struct {
-	Status  *batchv1.JobStatus // the whole new status; nil: the stored one stands
+	Status  *batchv1.JobStatus // nil if the stored status is current
 	Urgency Urgency
-	// Untrack are the pods whose tracking finalizer may go once Status is stored, or at once when it is nil.
+	// Untrack lists the finalizers to remove after Status is stored, or immediately if it is nil.
 	Untrack []Untracking
-	// Events are true once Status is stored.
+	// Events are emitted after Status is stored.
 	Events []Event
-	// Final is the condition in Status that ends the Job, or nil.
+	// Final is the terminal condition in Status, or nil.
 	Final *batchv1.JobCondition
 
 	Because []string
 }
 
-// Untracking asks for the tracking finalizer of a pod to be taken off.
+// Untracking is the removal of a pod's tracking finalizer.
 type Untracking struct {
 	Pod PodKey
-	// Ruling is what the Job's podFailurePolicy said of the pod, "" where no rule matched.
+	// Ruling is the action of the matching podFailurePolicy rule, if any.
 	Ruling batchv1.PodFailurePolicyAction
 }
 
-// Account returns what the status of o.Job must say now. It first settles what an earlier status has named, then names what
-// has ended since, and ends the Job when nothing is left to wait for.
+// Account computes the status of o.Job. It counts the pods that the stored status lists as uncounted, lists those that
+// have finished since, and finishes the Job when no pod is left.
 func Account(o Observed) Accounting {
 	t := count(o)
 	a := account{
@@ -75,7 +75,7 @@ func Account(o Observed) Accounting {
 	return a.result()
 }
 
-// account is an Accounting in the making.
+// account builds an Accounting.
 type account struct {
 	o       Observed
 	t       *tally
@@ -84,10 +84,10 @@ type account struct {
 
 	uncounted batchv1.UncountedTerminatedPods
 	out       Accounting
-	full      bool // as many pods are named as one status may name
+	full      bool // MaxUncounted is reached
 }
 
-// settle moves what the stored status names, and what has lost its finalizer since, to the counters.
+// settle moves pods whose finalizer is gone from uncountedTerminatedPods to the counters.
 func (a *account) settle() {
 	listed := a.status.UncountedTerminatedPods
 	if listed == nil {
@@ -114,8 +114,8 @@ func (a *account) stillTracked(uid types.UID) bool {
 	return e != nil && e.tracked
 }
 
-// countable returns the tracked pods that may lose their finalizer, ordered by index, creation and name: those that have ended
-// and are not held for their replacement, and all of them when the Job itself ends or goes.
+// countable returns the tracked pods that may lose their finalizer, sorted: finished pods that are not held for their
+// replacement, or all pods if the Job is finishing or being deleted.
 func (a *account) countable() []*entry {
 	l := a.o.Pods
 	everything := a.verdict != nil || a.o.Job.DeletionTimestamp != nil
@@ -129,7 +129,7 @@ func (a *account) countable() []*entry {
 	} else {
 		for _, e := range l.over {
 			held := e.failed && a.t.held[e.index] == e
-			// One by which the Job fails is the only witness of that until it is stored.
+			// A pod that fails the Job is the only evidence of that until the condition is stored.
 			witness := e.failed && e.ruling.failsJob() && !a.t.listedFailed[e.pod.UID]
 			if !held && !witness {
 				pods = append(pods, e)
@@ -144,7 +144,7 @@ func (a *account) countable() []*entry {
 type part int
 
 const (
-	uncountedPod part = iota // it does not count: no valid index, ignored by a rule, or cut short by the Job's own end
+	uncountedPod part = iota // invalid index, ignored by a rule, or stopped because the Job finished
 	succeededPod
 	failedPod
 )
@@ -154,7 +154,7 @@ func (a *account) partOf(e *entry) part {
 	jobFails := a.verdict != nil && a.verdict.outcome == batchv1.JobFailed
 	switch {
 	case a.t.listedFailed[e.pod.UID]:
-		return failedPod // once booked as failed it stays so, however it ends
+		return failedPod // a pod listed as failed stays failed
 	case a.o.Pods.shape.indexed && e.index == noIndex:
 		return uncountedPod
 	case over && !e.failed:
@@ -165,15 +165,14 @@ func (a *account) partOf(e *entry) part {
 	return failedPod
 }
 
-// name lists the pods that have ended by UID, so that the next status can count them when their finalizer is gone. A completed
-// index needs no UID: it is in the set however often it is put there.
+// name adds finished pods to uncountedTerminatedPods. Completed indexes need no entry: adding one is idempotent.
 func (a *account) name() {
 	l := a.o.Pods
 	newlyCompleted := 0
 	for _, e := range a.countable() {
 		uid := e.pod.UID
 		if a.t.listedSucceeded[uid] || a.t.listedFailed[uid] {
-			a.untrack(e) // named before, and not let go yet
+			a.untrack(e) // already listed
 			continue
 		}
 		if newlyCompleted+len(a.uncounted.Succeeded)+len(a.uncounted.Failed) >= a.o.Options.MaxUncounted {
@@ -198,7 +197,7 @@ func (a *account) name() {
 	}
 }
 
-// countDirectly adds everything to the counters at once: the status that ends a Job is the last that counts.
+// countDirectly skips uncountedTerminatedPods, which is safe because a finished Job is never recounted.
 func (a *account) countDirectly() {
 	l := a.o.Pods
 	if !l.shape.indexed {
@@ -234,10 +233,10 @@ func (a *account) untrack(e *entry) {
 	a.out.Untrack = append(a.out.Untrack, u)
 }
 
-// setIndexes writes what is known of each index.
+// setIndexes sets the completed and failed indexes.
 //
-// Differs: after an Indexed Job has been cut, the counter of successes may be more than the completed indexes that are left, as
-// long as the API server lets it go down only for Jobs whose completions equal their parallelism; upstream writes in vain.
+// Differs: after a scale-down, status.succeeded may exceed the completed indexes, because the API server lets it
+// decrease only if completions equals parallelism. Upstream's write is rejected in that case.
 func (a *account) setIndexes() {
 	spec := &a.o.Job.Spec
 	succeeded := int32(a.t.succeededIndexes.Len())
@@ -293,10 +292,10 @@ func (a *account) announce(final bool) {
 	a.because("%s: no pod is left to wait for", v.outcome)
 }
 
-// finishSuspended gives a start time to a Job that ends while it is suspended. Without one the API server refuses its end,
-// unless it wants no completions at all.
+// finishSuspended sets the start time of a Job that finishes while suspended. The API server requires one unless
+// completions is 0.
 //
-// Differs: upstream tries in vain until the Job is resumed.
+// Differs: upstream's write is rejected until the Job is resumed.
 func (a *account) finishSuspended() {
 	wantsNone := a.o.Job.Spec.Completions != nil && *a.o.Job.Spec.Completions == 0
 	if a.status.StartTime == nil && !wantsNone {
@@ -304,9 +303,9 @@ func (a *account) finishSuspended() {
 	}
 }
 
-// suspension says in the conditions that the Job is suspended, once no pod of it is active, or that it was resumed.
+// suspension updates the Suspended condition. It becomes true only when no pod can be active.
 //
-// Differs: upstream says Suspended although the deletion of a pod has failed, and sends the event before the status is stored.
+// Differs: upstream sets it even if a pod deletion failed, and emits the event before the status is stored.
 func (a *account) suspension() {
 	if a.o.Job.DeletionTimestamp != nil {
 		return
@@ -384,8 +383,7 @@ func hasCondition(s *batchv1.JobStatus, kind batchv1.JobConditionType) bool {
 	return slices.ContainsFunc(s.Conditions, func(c batchv1.JobCondition) bool { return c.Type == kind })
 }
 
-// setCondition puts c in the place of the condition of its type, or at the end. It reports whether that changed anything but
-// the times.
+// setCondition replaces or appends c, and reports whether anything but the timestamps changed.
 func setCondition(conditions *[]batchv1.JobCondition, c batchv1.JobCondition) bool {
 	for i := range *conditions {
 		old := &(*conditions)[i]

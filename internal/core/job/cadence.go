@@ -6,21 +6,21 @@ import "time"
 
 // Cadence bounds how often the status of one Job is written.
 type Cadence struct {
-	// Batch is the shortest time between two writes that tell of ended pods.
+	// Batch is the shortest interval between writes that only change counters.
 	Batch time.Duration
-	// Gauge is how long a mere number may be behind.
+	// Gauge is how long a change to only active, ready or terminating waits for further changes.
 	Gauge time.Duration
 }
 
-// Wait returns how long, from now, a status of that urgency should wait for more changes to share its write; 0: write it. last
-// is when the status was written before, since is when it began to say less than it should.
+// Wait returns how long to delay a status write. last is the time of the previous write, and since is when the stored
+// status became outdated.
 func (c Cadence) Wait(u Urgency, now, last, since time.Time) time.Duration {
 	switch u {
 	case Gauges:
 		return max(0, since.Add(c.Gauge).Sub(now), last.Add(c.Batch).Sub(now))
 	case Counts:
 		return max(0, last.Add(c.Batch).Sub(now))
-	default: // there is nothing to write, or no time to lose
+	default: // Nothing or AtOnce
 		return 0
 	}
 }

@@ -17,7 +17,7 @@ type selectorFunc func(podLabels map[string]string) bool
 
 // selectorOf returns the selector of j and a text that changes with it. The one in before is used again when it is the same.
 func selectorOf(j *batchv1.Job, before shape) (selectorFunc, string, error) {
-	// The selector that the API server makes asks for one label; it is worth a short way.
+	// Fast path for generated selectors, which match one label.
 	if s := j.Spec.Selector; s != nil && len(s.MatchExpressions) == 0 && len(s.MatchLabels) == 1 {
 		for key, value := range s.MatchLabels {
 			return func(podLabels map[string]string) bool { v, ok := podLabels[key]; return ok && v == value }, key + "=" + value, nil
@@ -37,7 +37,7 @@ func selectorOf(j *batchv1.Job, before shape) (selectorFunc, string, error) {
 // legacyUIDLabel is the label that selectors of Jobs made before Kubernetes v1.27 ask for.
 const legacyUIDLabel = "controller-uid"
 
-// HasGeneratedSelector reports whether j selects its pods by its own UID, as the API server has it unless told otherwise.
+// HasGeneratedSelector reports whether j has the default selector, which matches its own UID.
 func HasGeneratedSelector(j *batchv1.Job) bool {
 	s := j.Spec.Selector
 	if s == nil || len(s.MatchExpressions) > 0 || len(s.MatchLabels) != 1 {
@@ -54,14 +54,14 @@ func NamedJob(p *corev1.Pod) types.UID {
 	return types.UID(p.Labels[legacyUIDLabel])
 }
 
-// claimOn says what the Job has to do with p.
+// claimOn returns the Job's relation to p.
 //
-// Differs: pods that a Job which is being deleted controls stay with it even if its selector no longer matches, so that their
-// finalizers are taken off and a foreground deletion can end.
+// Differs: a Job that is being deleted keeps pods that no longer match its selector, so that their finalizers are
+// removed and a foreground deletion can finish.
 func (s shape) claimOn(p *corev1.Pod) claim {
 	owner := metav1.GetControllerOfNoCopy(p)
 	switch {
-	case owner != nil && owner.UID != s.uid, p.Namespace != s.namespace: // anybody may write any reference
+	case owner != nil && owner.UID != s.uid, p.Namespace != s.namespace: // owner references are not validated
 		return unrelated
 	case owner != nil:
 		if s.deleting || s.selector(p.Labels) {

@@ -7,31 +7,30 @@ import (
 	"time"
 )
 
-// Plan is what to do to a Job's pods. Its lists are in the order in which the controller must act. Deletions and creations
-// never stand in one plan.
+// Plan lists the pods to delete or to create, never both, in order.
 type Plan struct {
-	// AccountFirst asks for the status to be stored, and for what Account wants untracked, before the deletions.
+	// AccountFirst requires the result of Account to be applied before the deletions.
 	AccountFirst bool
 
 	Delete []Deletion
 	Create []Creation
-	After  time.Duration // look again after this long; 0: at the next event
+	After  time.Duration // sync again after this long; 0: on the next event
 
 	// PendingLimited and LossBackoff report that pods are held back by Options.MaxPendingPods, or because earlier
 	// pods left the Job without being counted.
 	PendingLimited, LossBackoff bool
 
-	Because []string // one line a choice
+	Because []string // one line per choice, for logs and "drover explain"
 }
 
 // Deletion asks for a pod to be deleted with its own grace period.
 type Deletion struct {
 	Pod PodKey
-	// Untrack asks for the tracking finalizer to be taken off first, so that the pod never counts as failed. It may be done
-	// only while the pod has ResourceVersion: a pod that has succeeded meanwhile must count.
+	// Untrack removes the tracking finalizer first, so that the pod does not count as failed. ResourceVersion is the
+	// precondition: a pod that has succeeded meanwhile must count.
 	Untrack         bool
 	ResourceVersion string
-	// Late: the pod goes because it has not started in time, and counts as failed.
+	// Late marks a pod that exceeded the start timeout. It counts as failed.
 	Late bool
 }
 
@@ -39,12 +38,12 @@ type Deletion struct {
 type Creation struct {
 	Name  string
 	Index int // -1 unless the Job is Indexed
-	// Failures and Ignored are what the index has been through, for Jobs with backoffLimitPerIndex.
+	// Failures and Ignored are the index's failure counts, for Jobs with backoffLimitPerIndex.
 	Failures, Ignored int32
 	Cause             CreationCause
 }
 
-// CreationCause says why a pod is created, as the metric job_pods_creation_total tells it.
+// CreationCause is the reason label of the metric job_pods_creation_total.
 type CreationCause string
 
 // The causes of a creation.
@@ -52,7 +51,7 @@ const (
 	CauseNew                          CreationCause = "new"
 	CauseRecreateTerminatingOrFailed  CreationCause = "recreate_terminating_or_failed"
 	CauseRecreateFailed               CreationCause = "recreate_failed"
-	shortestWait                                    = time.Second // before a pod in back-off is looked at again
+	shortestWait                                    = time.Second // minimum requeue delay during backoff
 	deleteEverything, deleteUntracked               = false, true
 )
 
@@ -92,7 +91,7 @@ func (p *Plan) because(format string, args ...any) {
 	p.Because = append(p.Because, fmt.Sprintf(format, args...))
 }
 
-// wakeIn asks for another look after d at the latest; d must be positive.
+// wakeIn requests another sync within d, which must be positive.
 func (p *Plan) wakeIn(d time.Duration) {
 	if p.After == 0 || d < p.After {
 		p.After = d

@@ -7,7 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// Event is told on the Job once the write that makes it true has worked.
+// Event is emitted for the Job after the write that it reports.
 type Event struct {
 	Type    string // corev1.EventTypeNormal or corev1.EventTypeWarning
 	Reason  string
@@ -27,9 +27,9 @@ const (
 	MessageSuccessfulDelete     = "Deleted pod: %v"
 	ReasonFailedDelete          = "FailedDelete"
 	MessageFailedDelete         = "Error deleting: %v"
-	ReasonStartTimeout          = "StartTimeout" // ours
+	ReasonStartTimeout          = "StartTimeout" // Drover only
 	MessageStartTimeout         = "Pod %s has not started within %v and counts as failed: %s"
-	ReasonInvalidAnnotation     = "InvalidAnnotation" // ours
+	ReasonInvalidAnnotation     = "InvalidAnnotation" // Drover only
 	ReasonWorkloadCreated       = "WorkloadCreated"
 	MessageWorkloadCreated      = "Created Workload %s for Job %s"
 	ReasonPodGroupCreated       = "PodGroupCreated"
@@ -54,7 +54,7 @@ const (
 		"check for webhooks or controllers that overwrite pod labels, annotations, owners or finalizers"
 )
 
-// finalEvents are told when the Job has ended with verdict v and the given status.
+// finalEvents returns the events of a finished Job.
 func finalEvents(j *batchv1.Job, s *batchv1.JobStatus, v *verdict) []Event {
 	if v.outcome == batchv1.JobFailed {
 		return []Event{{corev1.EventTypeWarning, v.reason, v.message}}

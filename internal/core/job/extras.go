@@ -17,7 +17,7 @@ import (
 	"github.com/drover-dev/drover/internal/core/suggest"
 )
 
-// Annotations on a Job that ask for what Kubernetes does not offer. Without them the behaviour is Kubernetes'.
+// Job annotations that enable features beyond Kubernetes.
 const (
 	// BackoffAnnotation sets the delays before failed pods are replaced: "base=2s,factor=2,max=1m", each part optional. base is
 	// 100ms to 24h, factor 1 to 100, max from base to 24h; defaults are those of package backoff.
@@ -25,8 +25,7 @@ const (
 	// StartTimeoutAnnotation is how long a pod may take to start, a duration from 1s to 720h. One that takes longer, for whatever
 	// reason, counts as failed.
 	StartTimeoutAnnotation = "drover.dev/start-timeout"
-	// RetainFailedLogsAnnotation, "true" or "false", tells a standalone node whether to keep what failed pods have printed after they are
-	// deleted. Without it the node does.
+	// RetainFailedLogsAnnotation sets whether a standalone node keeps the logs of deleted failed pods; default "true".
 	RetainFailedLogsAnnotation = "drover.dev/retain-failed-logs"
 )
 
@@ -38,9 +37,9 @@ var known = []string{
 // respectConcurrency is what "drover trigger --respect-concurrency" leaves on a Job for the CronJob's controller.
 const respectConcurrency = "drover.dev/respect-concurrency"
 
-// Extras are what the annotations of a Job ask for. The zero value asks for nothing.
+// Extras are the settings in a Job's annotations. The zero value changes nothing.
 type Extras struct {
-	Backoff          *backoff.Policy // nil: the usual one
+	Backoff          *backoff.Policy // nil: the default
 	StartTimeout     time.Duration   // 0: none
 	RetainFailedLogs bool
 }
@@ -51,7 +50,7 @@ const (
 	largestFactor                          = 100
 )
 
-// On returns o with what x asks for.
+// On returns o with x applied.
 func (x Extras) On(o Options) Options {
 	o.StartTimeout = x.StartTimeout
 	if x.Backoff != nil {
@@ -60,7 +59,7 @@ func (x Extras) On(o Options) Options {
 	return o
 }
 
-// ExtrasOf reads the annotations of j. One that is malformed asks for nothing; problems name it, what is wrong and what would be right.
+// ExtrasOf parses j's annotations. Malformed ones are ignored and described in problems.
 func ExtrasOf(j *batchv1.Job) (x Extras, problems []string) {
 	read := func(annotation string, parse func(text string) error) {
 		text, there := j.Annotations[annotation]
@@ -106,7 +105,7 @@ func parseBackoff(text string) (backoff.Policy, error) {
 			return p, fmt.Errorf("%q is not NAME=VALUE; write it like base=2s,factor=2,max=1m", part)
 		}
 		if seen[name] {
-			return p, fmt.Errorf("%s stands in it twice", name)
+			return p, fmt.Errorf("%s is set twice", name)
 		}
 		seen[name] = true
 		var err error
@@ -121,7 +120,7 @@ func parseBackoff(text string) (backoff.Policy, error) {
 				err = fmt.Errorf("factor %q is not a number from 1 to %d", value, largestFactor)
 			}
 		default:
-			err = fmt.Errorf("%q is not known; known are base, factor and max", name)
+			err = fmt.Errorf("%q is not a valid key; use base, factor or max", name)
 		}
 		if err != nil {
 			return p, err
@@ -176,27 +175,27 @@ func (p *Plan) deleteLate(o Observed) {
 	}
 }
 
-// WhyNotStarted says in words what keeps a pod from starting, as far as its status tells.
+// WhyNotStarted describes what prevents a pod from starting, according to its status.
 func WhyNotStarted(p *corev1.Pod) string {
 	for _, statuses := range [][]corev1.ContainerStatus{p.Status.InitContainerStatuses, p.Status.ContainerStatuses} {
 		for _, s := range statuses {
 			if w := s.State.Waiting; w != nil && w.Reason != "" && w.Reason != "PodInitializing" && w.Reason != "ContainerCreating" {
-				return fmt.Sprintf("container %s waits: %s", s.Name, joined(w.Reason, w.Message))
+				return fmt.Sprintf("container %s is waiting: %s", s.Name, joined(w.Reason, w.Message))
 			}
 		}
 	}
 	for _, c := range p.Status.Conditions {
 		if c.Type == corev1.PodScheduled && c.Status != corev1.ConditionTrue {
-			return "it has no node: " + joined(c.Reason, c.Message)
+			return "not scheduled: " + joined(c.Reason, c.Message)
 		}
 	}
 	switch {
 	case len(p.Spec.SchedulingGates) > 0:
-		return fmt.Sprintf("it has no node: scheduling gate %s is closed", p.Spec.SchedulingGates[0].Name)
+		return fmt.Sprintf("not scheduled: blocked by scheduling gate %s", p.Spec.SchedulingGates[0].Name)
 	case p.Spec.NodeName == "":
-		return "it has no node, and no scheduler has said why"
+		return "not scheduled, and the scheduler reported no reason"
 	}
-	return "node " + p.Spec.NodeName + " has not said why"
+	return "node " + p.Spec.NodeName + " reported no reason"
 }
 
 func joined(reason, message string) string {

@@ -29,8 +29,8 @@ func TestAnnotationsAskForMoreThanKubernetesOffers(t *testing.T) {
 		"a base beyond the usual longest": {annotations: map[string]string{BackoffAnnotation: "base=1h"}, want: Extras{Backoff: policy(time.Hour, time.Hour, 2)}},
 		"a base beyond its own longest":   {annotations: map[string]string{BackoffAnnotation: "base=1h,max=1m"}, problem: "annotation drover.dev/backoff is ignored: base 1h0m0s is more than max 1m0s"},
 		"a back-off that is only a time":  {annotations: map[string]string{BackoffAnnotation: "10s"}, problem: `"10s" is not NAME=VALUE; write it like base=2s,factor=2,max=1m`},
-		"a part that is not known":        {annotations: map[string]string{BackoffAnnotation: "jitter=1"}, problem: `"jitter" is not known; known are base, factor and max`},
-		"a part twice":                    {annotations: map[string]string{BackoffAnnotation: "base=1s,base=2s"}, problem: "base stands in it twice"},
+		"a part that is not known":        {annotations: map[string]string{BackoffAnnotation: "jitter=1"}, problem: `"jitter" is not a valid key; use base, factor or max`},
+		"a part twice":                    {annotations: map[string]string{BackoffAnnotation: "base=1s,base=2s"}, problem: "base is set twice"},
 		"a factor that shrinks":           {annotations: map[string]string{BackoffAnnotation: "factor=0.5"}, problem: `factor "0.5" is not a number from 1 to 100`},
 		"a factor that is no number":      {annotations: map[string]string{BackoffAnnotation: "factor=NaN"}, problem: `factor "NaN" is not a number`},
 		"a base of nothing":               {annotations: map[string]string{BackoffAnnotation: "base=0s"}, problem: "base 0s is not between 100ms and 24h0m0s"},
@@ -60,15 +60,15 @@ func TestWhyAPodHasNotStarted(t *testing.T) {
 	}{
 		"no room": {
 			corev1.Pod{Status: corev1.PodStatus{Conditions: []corev1.PodCondition{{Type: corev1.PodScheduled, Status: corev1.ConditionFalse, Reason: "Unschedulable", Message: "0/1 nodes are available"}}}},
-			"it has no node: Unschedulable: 0/1 nodes are available",
+			"not scheduled: Unschedulable: 0/1 nodes are available",
 		},
 		"an image that is not there": {
 			corev1.Pod{Spec: corev1.PodSpec{NodeName: "n"}, Status: corev1.PodStatus{ContainerStatuses: []corev1.ContainerStatus{{Name: "main", State: corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: "ImagePullBackOff", Message: "Back-off pulling"}}}}}},
-			"container main waits: ImagePullBackOff: Back-off pulling",
+			"container main is waiting: ImagePullBackOff: Back-off pulling",
 		},
-		"a gate":            {corev1.Pod{Spec: corev1.PodSpec{SchedulingGates: []corev1.PodSchedulingGate{{Name: "quota"}}}}, "it has no node: scheduling gate quota is closed"},
-		"nobody looks":      {corev1.Pod{}, "it has no node, and no scheduler has said why"},
-		"a node that hangs": {corev1.Pod{Spec: corev1.PodSpec{NodeName: "n"}}, "node n has not said why"},
+		"a gate":            {corev1.Pod{Spec: corev1.PodSpec{SchedulingGates: []corev1.PodSchedulingGate{{Name: "quota"}}}}, "not scheduled: blocked by scheduling gate quota"},
+		"nobody looks":      {corev1.Pod{}, "not scheduled, and the scheduler reported no reason"},
+		"a node that hangs": {corev1.Pod{Spec: corev1.PodSpec{NodeName: "n"}}, "node n reported no reason"},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {

@@ -12,11 +12,11 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// ErrNoFinishTime says that the condition which ended a Job does not tell when.
+// ErrNoFinishTime means that a Job's terminal condition has no lastTransitionTime.
 var ErrNoFinishTime = errors.New("the condition that ended the Job has no transition time")
 
-// Expiry returns when a finished Job must be deleted; limited is false for a Job that goes on, stays for ever, or is being
-// deleted already. It fails with ErrNoFinishTime only.
+// Expiry returns when a Job's TTL expires. limited is false if the Job is unfinished, has no TTL or is being deleted.
+// The only error is ErrNoFinishTime.
 //
 // Source: Kubernetes v1.37 TTL-after-finished controller.
 func Expiry(j *batchv1.Job) (at time.Time, limited bool, err error) {
@@ -30,8 +30,8 @@ func Expiry(j *batchv1.Job) (at time.Time, limited bool, err error) {
 	return final.LastTransitionTime.Add(seconds(int64(*j.Spec.TTLSecondsAfterFinished))), true, nil
 }
 
-// ManagedElsewhere reports whether another controller looks after j. With onlyMarked the built-in one works in the same cluster: then only
-// Jobs that name MarkedManager are ours, and otherwise its Jobs, too.
+// ManagedElsewhere reports whether another controller manages j. Drover manages Jobs that name MarkedManager and,
+// unless onlyMarked is set, those of the built-in controller.
 func ManagedElsewhere(j *batchv1.Job, onlyMarked bool) bool {
 	if j.Spec.ManagedBy == nil {
 		return onlyMarked
@@ -39,9 +39,8 @@ func ManagedElsewhere(j *batchv1.Job, onlyMarked bool) bool {
 	return *j.Spec.ManagedBy != MarkedManager && (onlyMarked || *j.Spec.ManagedBy != BuiltInManager)
 }
 
-// IsOrphan reports whether the tracking finalizer of p keeps it for nobody: the pod is controlled by no Job that will still
-// count it. owner is the Job that p's controller reference means, the same UID included, or nil when there is none;
-// elsewhere says that another controller looks after that Job, or after pods without one.
+// IsOrphan reports whether p has a tracking finalizer although no Job will count it. owner is p's controlling Job, or
+// nil. elsewhere means that another controller is responsible for p.
 func IsOrphan(p *corev1.Pod, owner *batchv1.Job, elsewhere bool) bool {
 	if !IsTracked(p) {
 		return false

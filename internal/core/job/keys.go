@@ -15,14 +15,14 @@ import (
 
 // Values of spec.managedBy.
 const (
-	BuiltInManager = batchv1.JobControllerName   // the cluster's own controller, or this one in its place
-	MarkedManager  = "drover.dev/job-controller" // this one, whoever works beside it
+	BuiltInManager = batchv1.JobControllerName   // the built-in controller, or Drover with --manage=all
+	MarkedManager  = "drover.dev/job-controller" // Drover, in either mode
 )
 
 // envCompletionIndex tells a container of an Indexed Job which index it works on.
 const envCompletionIndex = "JOB_COMPLETION_INDEX"
 
-// PodKey names one pod for ever: a pod of the same name with another UID is another pod.
+// PodKey identifies a pod across reuse of its name.
 type PodKey struct {
 	Name string
 	UID  types.UID
@@ -41,15 +41,15 @@ func IsTracked(p *corev1.Pod) bool {
 	return false
 }
 
-// IsIndexed reports whether every pod of j works on an index of its own.
+// IsIndexed reports whether j's completion mode is Indexed.
 func IsIndexed(j *batchv1.Job) bool {
 	return j.Spec.CompletionMode != nil && *j.Spec.CompletionMode == batchv1.IndexedCompletion
 }
 
-// IsSuspended reports whether j must have no pods for now.
+// IsSuspended reports whether spec.suspend is true.
 func IsSuspended(j *batchv1.Job) bool { return j.Spec.Suspend != nil && *j.Spec.Suspend }
 
-// Finished returns the condition that ended j, or nil while it goes on.
+// Finished returns j's terminal condition, or nil.
 func Finished(j *batchv1.Job) *batchv1.JobCondition {
 	for i := range j.Status.Conditions {
 		c := &j.Status.Conditions[i]

@@ -10,11 +10,10 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// Pod names look like those that the API server makes up, "<prefix><5 characters>", but are not random: they follow from the
-// Job's UID, the index, and a sequence number. A creation whose answer was lost is thus repeated under the same name, and the
-// API server refuses to make the pod twice.
+// Pod names have the usual form, "<prefix><5 characters>", but are derived from the Job's UID, the index and a sequence
+// number. A create whose response was lost is retried under the same name, so it cannot create a second pod.
 //
-// Differs: upstream sends only a generateName, and an answer that is lost, or a crash at the wrong moment, makes a second pod.
+// Differs: upstream uses generateName, so a lost response or a crash can create a second pod.
 const (
 	// suffixAlphabet is the one of the API server's own suffixes: no vowels, nothing easily misread.
 	suffixAlphabet = "bcdfghjklmnpqrstvwxz2456789"

@@ -12,7 +12,7 @@ import (
 	"github.com/drover-dev/drover/internal/core/indexset"
 )
 
-// Observed is everything one decision may look at. Nothing in this package changes it.
+// Observed is the input of one decision. This package never modifies it.
 type Observed struct {
 	Job     *batchv1.Job // the newest version known, not finished
 	Pods    *PodTracker  // follows Job
@@ -21,7 +21,7 @@ type Observed struct {
 	Options Options
 }
 
-// Options are the bounds and optional behaviour of decisions, as a value.
+// Options are the limits and optional behavior of decisions.
 type Options struct {
 	Backoff backoff.Policy // before a failed pod is replaced
 
@@ -29,9 +29,9 @@ type Options struct {
 	MaxPerSync int
 	// MaxPendingPods limits the pods of a Job in phase Pending; 0 means no limit.
 	MaxPendingPods int
-	// StartTimeout is how long a pod may take to start before it counts as failed; 0: for ever.
+	// StartTimeout is how long a pod may stay Pending before it counts as failed; 0 means no limit.
 	StartTimeout time.Duration
-	// MaxUncounted bounds the successes and failures that one status names at a time.
+	// MaxUncounted limits the length of uncountedTerminatedPods.
 	MaxUncounted int
 	// KeepStartTimeOnSuspend leaves status.startTime alone when a Job is suspended, as clusters do whose gate
 	// MutableSchedulingDirectivesForSuspendedJobs is off.
@@ -46,8 +46,7 @@ func DefaultOptions() Options {
 	return Options{Backoff: backoff.Default(), MaxPerSync: 500, MaxUncounted: 500}
 }
 
-// startTime returns when the Job's present period of work began, also before the status says so; nil while it is suspended
-// or has not begun.
+// startTime returns when the Job was started or resumed, even before the status shows it, or nil if it is suspended.
 func (o Observed) startTime() *time.Time {
 	resumed := !IsSuspended(o.Job) && trueCondition(&o.Job.Status, batchv1.JobSuspended) != nil
 	switch {
@@ -61,9 +60,9 @@ func (o Observed) startTime() *time.Time {
 	return &o.Now
 }
 
-// tally is what the stored status and the tracker say together, each pod once.
+// tally combines the stored status and the tracker, counting each pod once.
 type tally struct {
-	listedSucceeded map[types.UID]bool // named in the stored status
+	listedSucceeded map[types.UID]bool // in the stored uncountedTerminatedPods
 	listedFailed    map[types.UID]bool
 
 	succeeded int // completed indexes, where the Job is Indexed
@@ -97,7 +96,7 @@ func count(o Observed) tally {
 			// In the sums already.
 		case !e.failed:
 			t.succeeded++
-		case !e.ruling.ignored() && !e.stopped: // what our own verdict has stopped must not change the verdict
+		case !e.ruling.ignored() && !e.stopped: // pods stopped by the verdict must not change it
 			t.failed++
 		}
 	}
@@ -133,7 +132,7 @@ func (t *tally) judgeIndexes(l *PodTracker) {
 	for _, e := range l.over {
 		switch {
 		case !e.failed || e.index == noIndex || t.succeededIndexes.Has(e.index):
-		case e.stopped: // because the Job has its verdict: that says nothing of its index
+		case e.stopped: // stopped by the verdict, which does not fail its index
 		case e.ruling.failsIndex(), !e.ruling.ignored() && failureCount(e) >= *l.shape.perIndexLimit:
 			t.failedIndexes.Add(e.index)
 		case l.activeAt[e.index] == 0:

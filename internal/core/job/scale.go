@@ -13,12 +13,12 @@ import (
 	"github.com/drover-dev/drover/internal/core/podstate"
 )
 
-// scale brings the number of active pods to what the Job wants: too many are deleted, too few are made up for.
+// scale deletes or creates pods to reach the desired number.
 func (p *Plan) scale(o Observed, t *tally) {
 	l := o.Pods
 	active, wanted := len(l.active), wantedPods(o.Job, t.succeeded, len(l.active))
 	if surplus := l.surplus(max(0, active-wanted)); len(surplus) > 0 {
-		p.because("%s must go: %d active, %d wanted", english.Plural(len(surplus), "pod", ""), active, wanted)
+		p.because("deleting %s: %d active, %d desired", english.Plural(len(surplus), "pod", ""), active, wanted)
 		p.deleteAll(surplus[:min(len(surplus), o.Options.MaxPerSync)], deleteUntracked)
 		return
 	}
@@ -27,9 +27,9 @@ func (p *Plan) scale(o Observed, t *tally) {
 		missing -= l.terminating
 	}
 	if missing <= 0 {
-		p.because("pods that are active, of those wanted: %d of %d", active, wanted)
+		p.because("active pods: %d of %d", active, wanted)
 		if active < wanted {
-			p.because("pods that must end before others take their place: %d", l.terminating)
+			p.because("terminating pods that must finish before they are replaced: %d", l.terminating)
 		}
 		return
 	}
@@ -54,15 +54,14 @@ func wantedPods(j *batchv1.Job, succeeded, active int) int {
 	}
 	if j.Spec.Completions == nil {
 		if succeeded > 0 {
-			return active // the first success ends the search for work: the others finish what they have
+			return active // work queue: no new pods after the first success
 		}
 		return parallelism
 	}
 	return max(0, min(int(*j.Spec.Completions)-succeeded, parallelism))
 }
 
-// surplus returns the active pods that must go: where the Job is Indexed those without a place in it, whatever their number,
-// then the least worthy ones until there are n.
+// surplus returns the active pods to delete: all with an invalid or duplicate index, then the lowest ranked up to n.
 func (l *PodTracker) surplus(n int) []*entry {
 	if n == 0 && l.unnumbered == 0 && l.doubled == 0 {
 		return nil
@@ -110,7 +109,7 @@ func (p *Plan) resumeDeletions(o Observed) {
 	}
 }
 
-// create asks for up to n new pods, as far as back-off allows.
+// create plans up to n pods, subject to backoff.
 func (p *Plan) create(o Observed, t *tally, n int) {
 	l := o.Pods
 	if wait := l.losses.remaining(o.Options.Backoff, o.Now); wait > 0 {
@@ -141,13 +140,12 @@ func (p *Plan) create(o Observed, t *tally, n int) {
 			p.Create = append(p.Create, Creation{Name: l.freshNames(i, 1)[0], Index: i, Cause: cause})
 		}
 	}
-	p.because("pods wanted beyond those that are active: %d", len(p.Create))
+	p.because("pods to create: %d", len(p.Create))
 }
 
-// createPerIndex asks for new pods where each index has a back-off of its own.
+// createPerIndex plans pods for a Job with backoffLimitPerIndex.
 //
-// Differs: an index whose back-off is not over does not keep another from starting; upstream fills the free places with the
-// lowest indexes, also those that must wait.
+// Differs: an index in backoff does not block others. Upstream reserves the free slots for the lowest indexes.
 func (p *Plan) createPerIndex(o Observed, t *tally, n int, cause CreationCause) {
 	l := o.Pods
 	for i := range l.freeIndexes(t) {
@@ -166,9 +164,9 @@ func (p *Plan) createPerIndex(o Observed, t *tally, n int, cause CreationCause) 
 		p.Create = append(p.Create, c)
 	}
 	if len(p.Create) > 0 {
-		p.because("pods wanted beyond those that are active: %d", len(p.Create))
+		p.because("pods to create: %d", len(p.Create))
 	} else if p.After > 0 {
-		p.because("every index that wants a pod is in back-off, the first for %v", p.After.Round(time.Second))
+		p.because("all remaining indexes are in backoff; the next pod starts in %v", p.After.Round(time.Second))
 	}
 }
 
@@ -222,7 +220,7 @@ func outranks(e, holder *entry) bool {
 	tries, held := failureCount(e)+ignoredCount(e), failureCount(holder)+ignoredCount(holder)
 	ends, heldEnds := podstate.FinishTime(e.pod), podstate.FinishTime(holder.pod)
 	if tries == held && ends.Equal(heldEnds) {
-		return compareByIndex(e, holder) > 0 // of two equals always the same one, whatever the order they come in
+		return compareByIndex(e, holder) > 0 // a deterministic tie-break
 	}
 	return tries >= held && !ends.Before(heldEnds)
 }

@@ -18,11 +18,10 @@ import (
 	"github.com/drover-dev/drover/internal/core/podstate"
 )
 
-// PodTracker is what is known of the pods of one Job. It follows them one by one: what the watch tells through Observe and Gone,
-// what our own writes have done through Observe, MarkDeleting and MarkUntracked, at once and without waiting for the watch.
-// It therefore never forgets a write of ours, and an old version of a pod never replaces a newer one.
+// PodTracker holds the pods of one Job and their running totals. It is updated from watch events and directly from the
+// controller's own writes, and an older version of a pod never replaces a newer one.
 //
-// A PodTracker belongs to one goroutine at a time.
+// It is not safe for concurrent use.
 type PodTracker struct {
 	shape   shape
 	entries map[types.UID]*entry
@@ -34,10 +33,10 @@ type PodTracker struct {
 	terminating int
 	restarts    int // of containers in active and terminating pods
 
-	over       map[types.UID]*entry // tracked and over: to be counted
+	over       map[types.UID]*entry // tracked and finished or failed: to be counted
 	failJob    map[types.UID]*entry // failed in a way that must fail the Job
-	claims     map[types.UID]*entry // to be adopted or let go
-	unseen     map[types.UID]*entry // known from our own create only; the watch has not told of them yet
+	claims     map[types.UID]*entry // to be adopted or released
+	unseen     map[types.UID]*entry // created, but not delivered by the watch yet
 	activeAt   map[int]int          // Indexed: how many active pods an index has
 	activeSet  indexset.Set         // Indexed: the indexes in activeAt
 	endingAt   map[int]int          // Indexed: how many terminating pods an index has
@@ -45,29 +44,29 @@ type PodTracker struct {
 	unnumbered int // Indexed: active pods without a valid index
 	doubled    int // Indexed: active pods beyond the first of their index
 
-	completed     indexset.Set // as the stored status says
+	completed     indexset.Set // from the stored status
 	completedText string
 	failedIndexes indexset.Set
 	failedText    string
 
 	losses  losses
 	record  backoff.Record
-	toFold  []*entry // over, and not yet in record
+	toFold  []*entry // finished or failed, and not yet in record
 	started time.Time
 	next    map[int]int // per index (noIndex: not Indexed) a sequence number below which every name is known
 	taken   map[string]bool
 }
 
-// shape is what of a Job's metadata and spec decides how its pods are read. When it changes, all of them are read again.
+// shape holds the Job fields that affect how pods are classified. When it changes, all pods are classified again.
 type shape struct {
 	uid             types.UID
 	namespace, name string
 	selector        selectorFunc
 	selectorText    string
-	selectsByHand   bool // the selector does not follow from the UID
+	selectsByHand   bool // manual selector
 	indexed         bool
 	completions     int
-	waitForFailed   bool // podReplacementPolicy Failed: a pod that is going counts as failed only once it has ended
+	waitForFailed   bool // podReplacementPolicy Failed: a terminating pod does not count as failed
 	failurePolicy   *batchv1.PodFailurePolicy
 	perIndexLimit   *int32
 	deleting        bool
@@ -76,9 +75,9 @@ type shape struct {
 // entry is one pod in the tracker.
 type entry struct {
 	pod         *corev1.Pod // shared with the informer: read only
-	deleting    bool        // we have deleted it; the watch may not know yet
-	stopped     bool        // for what the Job has come to, not for what it did itself
-	untracked   bool        // we have taken its finalizer off
+	deleting    bool        // deleted by this controller; the cache may lag
+	stopped     bool        // deleted because of the Job's state, not its own
+	untracked   bool        // this controller removed its finalizer
 	created     bool        // created by this process and not lost yet
 	unprotected bool        // tracked in memory only; see updateTracking
 	unseen      bool
@@ -88,7 +87,7 @@ type entry struct {
 	state    state
 	ready    bool
 	tracked  bool
-	failed   bool // over, and not a success
+	failed   bool // failed, or terminating and counted as failed
 	index    int
 	restarts int
 	ruling   ruling
@@ -108,12 +107,12 @@ type claim int8
 
 const (
 	claimed   claim = iota
-	toAdopt         // nobody's, and the selector matches
+	toAdopt         // ownerless, and the selector matches
 	toRelease       // ours, and the selector does not match any more
 	unrelated
 )
 
-// NewPodTracker returns a tracker for j that knows no pods yet. j needs a valid selector.
+// NewPodTracker returns an empty tracker for j, which needs a valid selector.
 func NewPodTracker(j *batchv1.Job) (*PodTracker, error) {
 	l := &PodTracker{
 		entries: map[types.UID]*entry{}, names: map[string]types.UID{},
@@ -123,8 +122,7 @@ func NewPodTracker(j *batchv1.Job) (*PodTracker, error) {
 	return l, l.Follow(j)
 }
 
-// Follow tells the tracker of a new version of the Job. It costs something only when a part that decides how pods are read
-// has changed. It fails when the selector is invalid, and then leaves the tracker as it was.
+// Follow applies a new version of the Job. If its selector is invalid, Follow fails and changes nothing.
 func (l *PodTracker) Follow(j *batchv1.Job) error {
 	sh, err := shapeOf(j, l.shape)
 	if err != nil {
@@ -183,8 +181,7 @@ func (s shape) equal(o shape) bool {
 	return reflect.DeepEqual(s, o)
 }
 
-// Observe tells the tracker of a version of a pod, from the watch or from the answer to a write. A version older than the one
-// that is known is passed over. It reports whether a decision could come out differently now.
+// Observe applies a version of a pod, unless a newer one is known. It reports whether a decision could change.
 func (l *PodTracker) Observe(p *corev1.Pod) bool {
 	e := l.entries[p.UID]
 	if e == nil {
@@ -210,7 +207,7 @@ func (l *PodTracker) Observe(p *corev1.Pod) bool {
 		e.index != before.index || e.restarts != before.restarts || e.claim != before.claim || e.ruling != before.ruling
 }
 
-// Created is Observe for the answer to a create of our own: the pod counts from now on, although the watch has not told of it.
+// Created applies the response to a create, so that the pod counts before the watch delivers it.
 func (l *PodTracker) Created(p *corev1.Pod) {
 	e := l.entries[p.UID]
 	if e == nil { // otherwise the watch was faster
@@ -232,7 +229,7 @@ func older(a, b *corev1.Pod) bool {
 	return err == nil && c < 0
 }
 
-// Gone tells the tracker that a pod is no more. It reports whether the pod was known.
+// Gone removes a deleted pod and reports whether it was known.
 func (l *PodTracker) Gone(uid types.UID) bool {
 	e := l.entries[uid]
 	if e == nil {
@@ -248,12 +245,12 @@ func (l *PodTracker) Gone(uid types.UID) bool {
 	return true
 }
 
-// MarkDeleting notes that the API server has taken our request to delete a pod.
+// MarkDeleting records a successful delete request.
 func (l *PodTracker) MarkDeleting(d Deletion) {
 	l.mark(d.Pod.UID, func(e *entry) { e.deleting, e.stopped = true, !d.Late })
 }
 
-// MarkUntracked notes that the API server has taken the tracking finalizer off a pod at our request.
+// MarkUntracked records a successful removal of the tracking finalizer.
 func (l *PodTracker) MarkUntracked(uid types.UID) {
 	l.mark(uid, func(e *entry) { e.untracked = true })
 }
@@ -266,11 +263,11 @@ func (l *PodTracker) mark(uid types.UID, set func(*entry)) {
 	}
 }
 
-// MarkTaken notes that a name in the Job's namespace belongs to somebody else's pod.
+// MarkTaken records that a pod name is used by a pod that the Job does not control.
 func (l *PodTracker) MarkTaken(name string) { l.taken[name] = true }
 
-// Unseen returns the pods that are known from our own creates only, with the version that the create returned. Once the watch
-// has passed that version without telling of such a pod, it is gone.
+// Unseen returns the created pods that the watch has not delivered. If the cache has passed such a pod's resource
+// version and does not hold it, it was deleted.
 func (l *PodTracker) Unseen() []*corev1.Pod {
 	var pods []*corev1.Pod
 	for _, e := range l.unseen {
@@ -280,10 +277,10 @@ func (l *PodTracker) Unseen() []*corev1.Pod {
 	return pods
 }
 
-// Len returns how many pods belong to the Job, whatever has become of them.
+// Len returns the number of the Job's pods, in any phase.
 func (l *PodTracker) Len() int { return len(l.entries) - len(l.claims) }
 
-// Tracked returns the pods that still carry the tracking finalizer as far as is known, in the order of their names.
+// Tracked returns the pods that are still tracked, sorted by name.
 func (l *PodTracker) Tracked() []PodKey {
 	var keys []PodKey
 	for uid, e := range l.entries {
@@ -295,21 +292,19 @@ func (l *PodTracker) Tracked() []PodKey {
 	return keys
 }
 
-// Begin notes that the Job is at work at now. The first instant after a Restart counts.
+// Begin records now as the start time, unless one is recorded.
 func (l *PodTracker) Begin(now time.Time) {
 	if l.started.IsZero() {
 		l.started = now
 	}
 }
 
-// Pause forgets the instant noted by Begin: the Job is suspended.
+// Pause clears the start time of a suspended Job.
 func (l *PodTracker) Pause() { l.started = time.Time{} }
 
-// Fold adds the pods that have ended since the last call to the record of consecutive failures. Those seen in one call are
-// judged together.
+// Fold adds the pods that finished since the last call, as one batch, to the record of consecutive failures.
 //
-// Differs: upstream keeps the record in memory only. Here the first call after a restart judges all ended pods that are still
-// there, so that a Job in back-off stays in it.
+// Differs: upstream forgets the backoff on restart. Here it is rebuilt from the finished pods that still exist.
 func (l *PodTracker) Fold() {
 	if len(l.toFold) == 0 {
 		return
@@ -338,7 +333,7 @@ func (l *PodTracker) Fold() {
 // Failures returns the record of consecutive failures.
 func (l *PodTracker) Failures() backoff.Record { return l.record }
 
-// list reads e anew and adds it to every sum and list it belongs to.
+// list classifies e and adds it to the totals and sets.
 func (l *PodTracker) list(e *entry) {
 	l.read(e)
 	if e.claim != claimed || !e.tracked {
@@ -381,7 +376,7 @@ func (l *PodTracker) list(e *entry) {
 	if isOver && e.tracked {
 		l.over[uid] = e
 	}
-	if e.failed && e.ruling.failsJob() && (e.tracked || !e.going()) { // not if we have stopped it: it ends as it was told to
+	if e.failed && e.ruling.failsJob() && (e.tracked || !e.going()) { // not pods that were stopped on purpose
 		l.failJob[uid] = e
 	}
 	if isOver && !e.folded && l.foldable(e) {
@@ -389,11 +384,10 @@ func (l *PodTracker) list(e *entry) {
 	}
 }
 
-// going reports whether e is being deleted, by anybody.
+// going reports whether the pod is being deleted.
 func (e *entry) going() bool { return e.deleting || e.pod.DeletionTimestamp != nil }
 
-// foldable reports whether e's end says something about the Job's own luck: a pod that was taken out of the count before it
-// was deleted says nothing.
+// foldable reports whether e's result affects the backoff. Pods removed by suspension or scale-down do not.
 func (l *PodTracker) foldable(e *entry) bool {
 	if l.shape.indexed && e.index == noIndex {
 		return false
@@ -413,7 +407,7 @@ func (l *PodTracker) listActiveIndex(index int) {
 	}
 }
 
-// unlist takes e out of every sum and list that list has put it into.
+// unlist undoes list.
 func (l *PodTracker) unlist(e *entry) {
 	uid := e.pod.UID
 	if e.claim != claimed {
@@ -466,7 +460,7 @@ func (l *PodTracker) unlistActiveIndex(index int) {
 	}
 }
 
-// read derives what the tracker needs to know of e from its pod and from what we did to it.
+// read classifies e from its pod and the controller's own writes.
 func (l *PodTracker) read(e *entry) {
 	p := e.pod
 	going := e.going()
@@ -529,8 +523,7 @@ func (l *PodTracker) knows(name string) bool {
 	return ok || l.taken[name]
 }
 
-// freshNames returns n names for new pods of an index: the first of the sequence that nothing is known of. So a creation whose
-// answer was lost is asked for again under its old name.
+// freshNames returns the first n unused names of an index, so a create with a lost response is retried under its name.
 func (l *PodTracker) freshNames(index, n int) []string {
 	prefix := generateName(l.shape.name, index)
 	names := make([]string, 0, n)

@@ -11,7 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// verdict says how a Job ends.
+// verdict is the result of a Job.
 type verdict struct {
 	outcome batchv1.JobConditionType // JobComplete or JobFailed
 	reason  string
@@ -36,8 +36,7 @@ func failure(reason, message string) *verdict {
 	return &verdict{batchv1.JobFailed, reason, message}
 }
 
-// rules are tried in order; the first opinion is the verdict. What was announced before stands, and failure comes before
-// success when both become true at once.
+// rules are tried in order until one returns a verdict. A stored verdict is final, and failure precedes success.
 var rules = [...]func(o Observed, t *tally) *verdict{
 	announcedSuccess,
 	announcedFailure,
@@ -50,7 +49,7 @@ var rules = [...]func(o Observed, t *tally) *verdict{
 	completionsReached,
 }
 
-// rule returns how the Job ends, or nil while it goes on.
+// rule returns the Job's verdict, or nil if it has none yet.
 func rule(o Observed, t *tally) *verdict {
 	for _, r := range rules {
 		if v := r(o, t); v != nil {
@@ -118,7 +117,7 @@ func pastDeadline(o Observed, _ *tally) *verdict {
 	return failure(batchv1.JobReasonDeadlineExceeded, "Job was active longer than specified deadline")
 }
 
-// DeadlineIn returns how long the Job may still be active; limited is false where it may be so for ever.
+// DeadlineIn returns the time left of activeDeadlineSeconds. limited is false if no deadline is running.
 func DeadlineIn(o Observed) (left time.Duration, limited bool) {
 	start := o.startTime()
 	if o.Job.Spec.ActiveDeadlineSeconds == nil || IsSuspended(o.Job) || start == nil {

@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package eventqueue writes Kubernetes events behind the backs of those who tell them.
+// Package eventqueue buffers Kubernetes events and writes them asynchronously.
 //
-// client-go's recorders send one event after the other and lose what comes while a thousand wait. In a plane events give way to work
-// for some seconds, so there is a longer queue in front of the API server. What it cannot write it gives up after a while: an event
-// is a courtesy.
+// client-go writes events one at a time and drops new ones while 1,000 are waiting. A burst of Jobs exceeds that, so
+// the standalone cluster adds this larger buffer. Delivery is still best effort.
 //
 // Start reading at Sink.
 package eventqueue
@@ -21,25 +20,25 @@ import (
 )
 
 const (
-	// room is how many events may wait to be written; whoever tells one more waits.
-	room = 20_000
-	// tries is how often a write is tried that did not reach the API server, pause the time between two.
+	// capacity is the size of the buffer. Adding to a full buffer blocks.
+	capacity = 20_000
+	// A write that gets no response is attempted tries times, pause apart.
 	tries = 10
 	pause = time.Second
-	// lastWords is how long a process that stops goes on writing.
-	lastWords = time.Second
+	// flushTimeout limits the writing of buffered events at shutdown.
+	flushTimeout = time.Second
 )
 
-// Sink is a record.EventSink that writes events in the order in which they come, and lets nobody wait for it.
+// Sink is a buffered record.EventSink that preserves order.
 type Sink struct {
 	sink  record.EventSink
 	queue chan func() error
 	log   *slog.Logger
 }
 
-// New returns a queue before sink, which writes nothing until Run.
+// New returns a buffer in front of sink. It writes nothing until Run.
 func New(sink record.EventSink, log *slog.Logger) *Sink {
-	return &Sink{sink: sink, queue: make(chan func() error, room), log: log}
+	return &Sink{sink: sink, queue: make(chan func() error, capacity), log: log}
 }
 
 // Create implements record.EventSink.
@@ -68,17 +67,17 @@ func (s *Sink) Patch(e *corev1.Event, data []byte) (*corev1.Event, error) {
 	return e, nil
 }
 
-// Run writes until ctx ends, and then, for a short time, what has been told before. A write that hangs by then is left behind.
+// Run writes events until ctx is canceled, then flushes for up to a second. It does not wait for a hanging write.
 func (s *Sink) Run(ctx context.Context) {
-	words, silence := context.WithCancel(context.WithoutCancel(ctx))
-	defer silence()
+	flush, stopFlush := context.WithCancel(context.WithoutCancel(ctx))
+	defer stopFlush()
 	written := make(chan struct{})
 	go func() {
 		defer close(written)
-		s.writeAll(ctx, words)
+		s.writeAll(ctx, flush)
 	}()
 	<-ctx.Done()
-	last := time.NewTimer(lastWords)
+	last := time.NewTimer(flushTimeout)
 	defer last.Stop()
 	select {
 	case <-written:
@@ -86,8 +85,8 @@ func (s *Sink) Run(ctx context.Context) {
 	}
 }
 
-// writeAll writes until ctx ends, and then what is in the queue until words ends.
-func (s *Sink) writeAll(ctx, words context.Context) {
+// writeAll writes until ctx is canceled, then drains the buffer until flush is canceled.
+func (s *Sink) writeAll(ctx, flush context.Context) {
 	for ctx.Err() == nil {
 		select {
 		case <-ctx.Done():
@@ -95,10 +94,10 @@ func (s *Sink) writeAll(ctx, words context.Context) {
 			s.write(ctx, write)
 		}
 	}
-	for words.Err() == nil {
+	for flush.Err() == nil {
 		select {
 		case write := <-s.queue:
-			_ = write() // nobody can be told, and there is no time to try again
+			_ = write() // no time to retry
 		default:
 			return
 		}
@@ -108,12 +107,12 @@ func (s *Sink) writeAll(ctx, words context.Context) {
 func (s *Sink) write(ctx context.Context, write func() error) {
 	for try := 1; ; try++ {
 		err := write()
-		var told apierrors.APIStatus
+		var status apierrors.APIStatus
 		if err == nil || ctx.Err() != nil {
 			return
 		}
-		if errors.As(err, &told) || try == tries { // the API server has said no, as it does while a namespace goes away
-			s.log.Debug("An event was not written", "err", err)
+		if errors.As(err, &status) || try == tries { // rejected, for example in a terminating namespace
+			s.log.Debug("Dropped event", "err", err)
 			return
 		}
 		select {

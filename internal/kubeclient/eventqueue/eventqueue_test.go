@@ -121,7 +121,6 @@ func TestEventsToldBeforeAStopAreWritten(t *testing.T) {
 	})
 }
 
-// TestAStopDoesNotWaitForAnEventThatHangs: a plane that was stopped in a rush, where events have to wait, took more than 10 s.
 func TestAStopDoesNotWaitForAnEventThatHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hang := make(chan struct{})
@@ -136,8 +135,8 @@ func TestAStopDoesNotWaitForAnEventThatHangs(t *testing.T) {
 		time.AfterFunc(time.Minute, stop)
 		begin := time.Now()
 		s.Run(ctx)
-		if took := time.Since(begin); took != time.Minute+lastWords {
-			t.Errorf("Run took %v, want %v", took, time.Minute+lastWords)
+		if took := time.Since(begin); took != time.Minute+flushTimeout {
+			t.Errorf("Run took %v, want %v", took, time.Minute+flushTimeout)
 		}
 		close(hang)
 		synctest.Wait()

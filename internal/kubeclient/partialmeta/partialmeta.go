@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package partialmeta reads the answers to writes for no more than the metadata: the rest is known, and costs both sides time.
+// Package partialmeta requests only the metadata in responses to writes, which saves encoding and decoding time.
 package partialmeta
 
 import (
@@ -14,13 +14,13 @@ import (
 	"k8s.io/client-go/rest"
 )
 
-// OnlyMetadata is the media type (Accept) of such an answer. The API server has it for objects of any kind, those of custom kinds included.
+// OnlyMetadata is the Accept header for such a response. It also works for custom resources.
 const OnlyMetadata = "application/vnd.kubernetes.protobuf;as=PartialObjectMetadata;g=meta.k8s.io;v=v1"
 
-// Metadata carries a write out and returns the metadata of what is stored then. Errors are those of client-go.
+// Metadata sends a write and returns the metadata of the stored object. Errors are client-go's.
 func Metadata(ctx context.Context, r *rest.Request) (*metav1.PartialObjectMetadata, error) {
 	result := r.SetHeader("Accept", OnlyMetadata).Do(ctx)
-	if err := result.Error(); err != nil { // unlike that of Raw it carries what the API server has said
+	if err := result.Error(); err != nil { // unlike Raw's error, this one carries the API status
 		return nil, err
 	}
 	body, err := result.Raw()
@@ -30,14 +30,14 @@ func Metadata(ctx context.Context, r *rest.Request) (*metav1.PartialObjectMetada
 	// The body is a protobuf envelope, runtime.Unknown, behind a fixed prefix of four bytes.
 	var envelope runtime.Unknown
 	if !bytes.HasPrefix(body, []byte("k8s\x00")) {
-		return nil, errors.New("reading the answer of the API server: it is not in protobuf")
+		return nil, errors.New("decoding the API response: not protobuf")
 	}
 	if err := envelope.Unmarshal(body[4:]); err != nil {
-		return nil, fmt.Errorf("reading the answer of the API server: %w", err)
+		return nil, fmt.Errorf("decoding the API response: %w", err)
 	}
 	var m metav1.PartialObjectMetadata
 	if err := m.Unmarshal(envelope.Raw); err != nil {
-		return nil, fmt.Errorf("reading the answer of the API server: %w", err)
+		return nil, fmt.Errorf("decoding the API response: %w", err)
 	}
 	return &m, nil
 }

@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package simulate is a cluster in memory for tests: an API server that stores CronJobs, Jobs and pods and is as strict as the real one,
-// watches that can be slow, nodes that run pods, and faults on demand.
+// Package simulate is an in-memory cluster for controller tests: an API server for CronJobs, Jobs and pods, watches that
+// can lag, nodes, and injectable faults. A test in controller/job compares its errors with those of a real API server.
 //
-// It has no goroutines and no clock of its own: time is what the test says it is, and everything random comes from the test's
-// seed. So a run can be told again turn by turn. It reports what a correct controller never does through Violations; it does
-// not fail tests itself. Start reading at Cluster.
+// It has no goroutines, clock or randomness of its own, so every run is repeatable. It records broken invariants in
+// Violations instead of failing tests. Start reading at Cluster.
 package simulate
 
 import (

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Command bench measures the standalone plane as a user has it: the built binary, real processes, durable data. It reports and
-// judges nothing. The controllers beside upstream's are measured by hack/bench.sh.
+// Command standalone measures a standalone cluster as users run it: the built binary, real processes and durable storage.
 package main
 
 import (
@@ -43,13 +42,13 @@ func main() {
 	defer stop()
 	b := bench{show: os.Stderr}
 	flag.StringVar(&b.binary, "binary", "bin/drover", "the drover to measure")
-	flag.IntVar(&b.starts, "starts", 3, "how many times the plane is started on an empty directory")
+	flag.IntVar(&b.starts, "starts", 3, "how many times the cluster is started on an empty directory")
 	flag.IntVar(&b.single, "single", 40, "Jobs that run one after the other")
 	flag.IntVar(&b.many, "many", 500, "Jobs that run at once")
-	flag.IntVar(&b.kept, "kept", 1000, "finished Jobs that a restarted plane finds")
-	flag.DurationVar(&b.rest, "rest", time.Minute, "how long the plane comes to rest before it is watched")
-	flag.DurationVar(&b.idle, "idle", 20*time.Second, "how long the idle plane is watched")
-	flag.StringVar(&b.profile, "profile", "", "write a CPU profile of the plane, taken while the many Jobs run, to this file, and do nothing else")
+	flag.IntVar(&b.kept, "kept", 1000, "finished Jobs that a restarted cluster finds")
+	flag.DurationVar(&b.rest, "rest", time.Minute, "wait before the idle cluster is measured")
+	flag.DurationVar(&b.idle, "idle", 20*time.Second, "how long the idle cluster is watched")
+	flag.StringVar(&b.profile, "profile", "", "write a CPU profile of the cluster, taken while the many Jobs run, to this file, and do nothing else")
 	flag.Parse()
 	if err := b.run(ctx); err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)
@@ -74,7 +73,7 @@ type bench struct {
 
 func (b *bench) run(ctx context.Context) (err error) {
 	if b.dir, err = os.MkdirTemp("", "drover-bench."); err != nil {
-		return fmt.Errorf("making a directory: %w", err)
+		return fmt.Errorf("creating a directory: %w", err)
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(b.dir)) }()
 	defer func() { err = errors.Join(err, b.down()) }()
@@ -111,7 +110,7 @@ func (b *bench) run(ctx context.Context) (err error) {
 		return err
 	}
 	wall, used := time.Since(begin), b.cpu()-cpu
-	b.row(fmt.Sprintf("%d Jobs of one process at once", b.many), "%.0f Jobs/s, %s of CPU a Job in the plane",
+	b.row(fmt.Sprintf("%d concurrent one-process Jobs", b.many), "%.0f Jobs/s, %s of server CPU per Job",
 		float64(b.many)/wall.Seconds(), (used / time.Duration(b.many)).Round(100*time.Microsecond))
 
 	if more := b.kept - b.many - b.single - 1; more > 0 {
@@ -137,7 +136,7 @@ func (b *bench) run(ctx context.Context) (err error) {
 	if err := b.runJobs(ctx, "settle", 1, 1, nil); err != nil {
 		return err
 	}
-	fmt.Fprintf(b.show, "letting the plane rest for %s, and watching it for %s\n", b.rest, b.idle)
+	fmt.Fprintf(b.show, "letting the cluster rest for %s, and watching it for %s\n", b.rest, b.idle)
 	if err := pause(ctx, b.rest); err != nil {
 		return err
 	}
@@ -145,11 +144,11 @@ func (b *bench) run(ctx context.Context) (err error) {
 	if err := pause(ctx, b.idle); err != nil {
 		return err
 	}
-	b.row("idle plane", "%.0f MiB resident, %.1f %% of one core", usage.Resident(b.cmd.Process.Pid), 100*(b.cpu()-cpu).Seconds()/time.Since(begin).Seconds())
+	b.row("idle cluster", "%.0f MiB resident, %.1f %% of one core", usage.Resident(b.cmd.Process.Pid), 100*(b.cpu()-cpu).Seconds()/time.Since(begin).Seconds())
 	return b.print(os.Stdout)
 }
 
-// takeProfile writes a profile of the plane at work.
+// takeProfile writes a profile of the cluster at work.
 func (b *bench) takeProfile(ctx context.Context) error {
 	if _, err := b.up(ctx, "profile"); err != nil {
 		return err
@@ -178,7 +177,7 @@ func (b *bench) row(what, format string, args ...any) {
 
 func (b *bench) print(w io.Writer) error {
 	t := tabwriter.NewWriter(w, 0, 0, 1, ' ', 0)
-	fmt.Fprintln(t, "| work\t| measured\t|")
+	fmt.Fprintln(t, "| Workload\t| Result\t|")
 	fmt.Fprintln(t, "|--\t|--\t|")
 	for _, row := range b.rows {
 		fmt.Fprintf(t, "| %s\t| %s\t|\n", row[0], row[1])
@@ -186,19 +185,19 @@ func (b *bench) print(w io.Writer) error {
 	return t.Flush()
 }
 
-// up starts a plane on the named directory and returns how long it took until a Job was accepted there.
+// up starts a cluster on the named directory and returns how long it took until a Job was accepted there.
 func (b *bench) up(ctx context.Context, name string) (time.Duration, error) {
 	dir := filepath.Join(b.dir, name)
 	kubeconfig := filepath.Join(dir, "kubeconfig")
 	if err := os.Remove(kubeconfig); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return 0, fmt.Errorf("clearing the way: %w", err)
+		return 0, fmt.Errorf("removing the old kubeconfig: %w", err)
 	}
 	var said bytes.Buffer
 	cmd := exec.Command(b.binary, "up", "--data-dir", dir)
 	cmd.Stdout, cmd.Stderr = &said, &said
 	begin := time.Now()
 	if err := cmd.Start(); err != nil {
-		return 0, fmt.Errorf("starting the plane: %w", err)
+		return 0, fmt.Errorf("starting the cluster: %w", err)
 	}
 	b.cmd = cmd
 	for {
@@ -206,7 +205,7 @@ func (b *bench) up(ctx context.Context, name string) (time.Duration, error) {
 			break
 		}
 		if err := syscall.Kill(cmd.Process.Pid, 0); err != nil || time.Since(begin) > 5*time.Minute {
-			return 0, fmt.Errorf("the plane has not come up:\n%s", said.String())
+			return 0, fmt.Errorf("the cluster has not come up:\n%s", said.String())
 		}
 		if err := pause(ctx, poll); err != nil {
 			return 0, err
@@ -214,11 +213,11 @@ func (b *bench) up(ctx context.Context, name string) (time.Duration, error) {
 	}
 	config, err := clientcmd.BuildConfigFromFlags("", kubeconfig)
 	if err != nil {
-		return 0, fmt.Errorf("reading the plane's kubeconfig: %w", err)
+		return 0, fmt.Errorf("reading the cluster's kubeconfig: %w", err)
 	}
 	config.QPS = -1
 	if b.client, err = kubernetes.NewForConfig(config); err != nil {
-		return 0, fmt.Errorf("making a client: %w", err)
+		return 0, fmt.Errorf("creating a client: %w", err)
 	}
 	suspended := job("accepted")
 	suspended.Spec.Suspend = new(true)
@@ -235,7 +234,7 @@ func (b *bench) up(ctx context.Context, name string) (time.Duration, error) {
 	return took, b.client.BatchV1().Jobs(namespace).Delete(ctx, suspended.Name, metav1.DeleteOptions{PropagationPolicy: new(metav1.DeletePropagationBackground)})
 }
 
-// down stops the plane, if one runs.
+// down stops the cluster, if one runs.
 func (b *bench) down() error {
 	if b.cmd == nil {
 		return nil
@@ -243,10 +242,10 @@ func (b *bench) down() error {
 	cmd := b.cmd
 	b.cmd = nil
 	if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {
-		return fmt.Errorf("stopping the plane: %w", err)
+		return fmt.Errorf("stopping the cluster: %w", err)
 	}
 	if err := cmd.Wait(); err != nil {
-		return fmt.Errorf("stopping the plane: %w", err)
+		return fmt.Errorf("stopping the cluster: %w", err)
 	}
 	return nil
 }
@@ -340,13 +339,13 @@ func labelled(j *batchv1.Job, name string) *batchv1.Job {
 	return j
 }
 
-// cpu is what the plane has used of the processors so far, without the processes that it has started.
+// cpu is what the cluster has used of the processors so far, without the processes that it has started.
 func (b *bench) cpu() time.Duration { return usage.CPU(b.cmd.Process.Pid) }
 
 func spread(took []time.Duration) string {
 	slices.Sort(took)
 	at := func(q float64) time.Duration { return took[int(q*float64(len(took)-1))].Round(time.Millisecond) }
-	return fmt.Sprintf("p50 %s, p95 %s, most %s", at(0.5), at(0.95), at(1))
+	return fmt.Sprintf("p50 %s, p95 %s, max %s", at(0.5), at(0.95), at(1))
 }
 
 func pause(ctx context.Context, d time.Duration) error {

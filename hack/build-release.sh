@@ -11,7 +11,7 @@ source=$(mktemp -d bin/.source.XXXXXX)
 trap 'rm -rf "$source"' EXIT
 git archive "$commit" | tar -x -C "$source"
 # While the release stores data through the same versions of Kubernetes and etcd, today's module file saves compiling them again.
-storage() { grep -oE '(k8s.io/kubernetes|go.etcd.io/[^ ]+) v[^ ]+' "$1" | sort; }
+storage() { grep -oE '(k8s.io/kubernetes|go.etcd.io/etcd/server/v3|go.etcd.io/bbolt) v[^ ]+' "$1" | sort; }
 if [[ $(storage go.mod) == "$(storage "$source/go.mod")" ]]; then
 	cp go.mod "$source"
 	cat go.sum >>"$source/go.sum"

@@ -12,12 +12,16 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drover-dev/drover/internal/cli"
+	backupcmd "github.com/drover-dev/drover/internal/cli/backup"
 	"github.com/drover-dev/drover/internal/cli/command"
 	"github.com/drover-dev/drover/internal/cli/down"
 	"github.com/drover-dev/drover/internal/cli/printer"
 	"github.com/drover-dev/drover/internal/cli/release"
+	"github.com/drover-dev/drover/internal/cli/service"
 	"github.com/drover-dev/drover/internal/cli/status"
 	"github.com/drover-dev/drover/internal/cli/up"
+	"github.com/drover-dev/drover/internal/controlplane"
+	"github.com/drover-dev/drover/internal/standalone/backup"
 )
 
 func main() {
@@ -28,6 +32,7 @@ func main() {
 	ctx := command.UntilSignal(stopSignals...)
 
 	version := release.Version()
+	etcd := backup.Etcd{Save: controlplane.SaveSnapshot, Restore: controlplane.RestoreSnapshot}
 	streams := command.Streams{In: os.Stdin, Out: os.Stdout, ErrOut: os.Stderr}
 	os.Exit(int(cli.MainAs(ctx, os.Args[0], os.Args[1:], streams, cli.Deps{
 		Version: version,
@@ -44,6 +49,9 @@ func main() {
 			func(f *command.Factory) *cobra.Command {
 				return status.NewCommand(f.Streams, f.Target.PlaneDir, status.Run)
 			},
+			service.NewCommand,
+			func(f *command.Factory) *cobra.Command { return backupcmd.NewBackup(f, etcd) },
+			func(f *command.Factory) *cobra.Command { return backupcmd.NewRestore(f, etcd) },
 		},
 	})))
 }

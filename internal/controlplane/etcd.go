@@ -20,6 +20,8 @@ import (
 )
 
 const (
+	// memberName is stored in the data directory and must never change.
+	memberName = "drover"
 	// walSegment is the size in which etcd allocates its log in advance. etcd's 64 MB, twice, is most of a small
 	// disk and of the time of a first start on file systems that have to write the zeros.
 	walSegment = 16 << 20
@@ -39,7 +41,7 @@ func startEtcd(ctx context.Context, c *Config, fatal func(error)) (*embed.Etcd, 
 	wal.SegmentSizeBytes = walSegment
 
 	cfg := embed.NewConfig()
-	cfg.Name = "drover" // never changes: the data directory remembers it
+	cfg.Name = memberName
 	cfg.InitialCluster = cfg.InitialClusterFromName(cfg.Name)
 	cfg.Dir = storeData(c.EtcdDir)
 	cfg.ListenClientUrls = []url.URL{*socket}

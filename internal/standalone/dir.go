@@ -3,7 +3,6 @@
 package standalone
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -67,7 +66,7 @@ func (d Dir) StderrLog() string { return d.path("logs", "stderr.log") }
 func (d Dir) Node() string { return d.path("node") }
 
 func (d Dir) lock() string   { return d.path("lock") }
-func (d Dir) format() string { return d.path("drover.json") }
+func (d Dir) format() string { return d.path(FormatFile) }
 func (d Dir) state() string  { return d.path("state.json") }
 
 // parts are all the names in a data directory; nothing else is ever removed.
@@ -86,19 +85,6 @@ func DefaultDir(uid int, getenv func(string) string) (Dir, error) {
 		return Dir(filepath.Join(home, ".local", "state", "drover")), nil
 	}
 	return "", errors.New("finding the data directory: neither --data-dir, $XDG_STATE_HOME nor $HOME is set")
-}
-
-// format is the content of drover.json.
-type format struct {
-	Version int `json:"version"`
-	// Ephemeral directories are removed when their plane stops.
-	Ephemeral bool `json:"ephemeral"`
-	// Made says that the directory itself was made for the plane, and goes with it.
-	Made bool `json:"made"`
-	// NodeName is the name of the node. It stays when the machine gets another host name, because pods refer to it.
-	NodeName string `json:"nodeName"`
-	// Runtime is the last --runtime that started successfully; "" means host.
-	Runtime string `json:"runtime,omitempty"`
 }
 
 // openDir is a data directory that belongs to this process.
@@ -233,18 +219,6 @@ func check(d Dir, entries []string, ephemeral bool) error {
 		}
 	}
 	return nil
-}
-
-func readFormat(d Dir) (format, error) {
-	var f format
-	data, err := os.ReadFile(d.format())
-	if err != nil {
-		return f, err
-	}
-	if err := json.Unmarshal(data, &f); err != nil {
-		return f, fmt.Errorf("reading %s: %w", d.format(), err)
-	}
-	return f, nil
 }
 
 // probe makes sure that d can be written to and has room.

@@ -23,9 +23,10 @@ const quiet = 2 * time.Second
 
 // terminal tells a person, or the log of a detached plane, how a plane fares.
 type terminal struct {
-	o       *Options
-	started time.Time
-	ready   *os.File // tells the process that waits for a detached plane; nil otherwise
+	o             *Options
+	started       time.Time
+	notifySystemd func() error
+	ready         *os.File // tells the process that waits for a detached plane; nil otherwise
 
 	mu   sync.Mutex
 	out  io.Writer // for the result
@@ -38,7 +39,7 @@ type terminal struct {
 
 func newTerminal(o *Options, ready *os.File) (*terminal, error) {
 	now := time.Now()
-	t := &terminal{o: o, started: now, last: now, out: o.Streams.Out, err: o.Streams.ErrOut, ready: ready}
+	t := &terminal{o: o, started: now, last: now, out: o.Streams.Out, err: o.Streams.ErrOut, ready: ready, notifySystemd: systemdNotifier()}
 	if o.Streams.ErrOut == io.Writer(os.Stderr) {
 		fd, err := unix.FcntlInt(os.Stderr.Fd(), unix.F_DUPFD_CLOEXEC, 0)
 		if err != nil {
@@ -134,6 +135,9 @@ func (t *terminal) Ready(r standalone.Running) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	_, _ = fmt.Fprint(t.out, t.readyText(r)) // whoever has closed standard output does not want to read it
+	if err := t.notifySystemd(); err != nil {
+		t.printLocked("Warning: notifying systemd: %v\n", err)
+	}
 	if t.ready != nil {
 		t.letGoLocked(r.Dir)
 	}

@@ -1,0 +1,68 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Package backup implements "drover backup" and "drover restore".
+package backup
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/drover-dev/drover/internal/cli/command"
+	"github.com/drover-dev/drover/internal/core/suggest"
+	"github.com/drover-dev/drover/internal/standalone"
+	"github.com/drover-dev/drover/internal/standalone/backup"
+)
+
+// NewBackup returns the backup command.
+func NewBackup(f *command.Factory, etcd backup.Etcd) *cobra.Command {
+	return &cobra.Command{
+		Use:   "backup FILE",
+		Short: "Back up the standalone cluster to a file",
+		Long: `Write a consistent backup of the standalone cluster, running or stopped: API objects, the run archive, logs and
+certificates. Volumes and images are not included. The file contains Secrets and private keys, and has mode 0600.
+
+` + command.ExitCodesHelp(command.ExitOK, command.ExitFailed, command.ExitUsage),
+		Example: "  drover backup /srv/backups/drover.tar.gz",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			dir, err := f.Target.PlaneDir()
+			if err != nil {
+				return err
+			}
+			if err := backup.Create(cmd.Context(), standalone.Dir(dir), args[0], etcd, time.Now()); err != nil {
+				return &command.Error{Err: fmt.Errorf("backing up %s: %w", dir, err), Code: command.ExitFailed}
+			}
+			fmt.Fprintf(f.Streams.ErrOut, "Backed up %s to %s. Volumes are not included.\n", dir, args[0])
+			return nil
+		},
+	}
+}
+
+// NewRestore returns the restore command.
+func NewRestore(f *command.Factory, etcd backup.Etcd) *cobra.Command {
+	return &cobra.Command{
+		Use:   "restore FILE",
+		Short: "Restore a backup into an empty data directory",
+		Long: `Restore a backup into an empty or new data directory. A truncated or damaged file is rejected before anything is written.
+Jobs that had finished when the backup was taken stay finished. Pods that were running count as failed, and their Jobs retry them.
+
+` + command.ExitCodesHelp(command.ExitOK, command.ExitFailed, command.ExitUsage),
+		Example: "  drover restore /srv/backups/drover.tar.gz && drover up --detach",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			dir, err := f.Target.PlaneDir()
+			if err != nil {
+				return err
+			}
+			taken, err := backup.Restore(cmd.Context(), args[0], standalone.Dir(dir), etcd)
+			if err != nil {
+				return &command.Error{Err: fmt.Errorf("restoring %s: %w", args[0], err), Code: command.ExitFailed}
+			}
+			fmt.Fprintf(f.Streams.ErrOut, "Restored the backup of %s. Stop the original cluster if it still runs, then:\n  drover up --data-dir %s\n",
+				taken.Format(time.RFC3339), suggest.Quote(dir))
+			return nil
+		},
+	}
+}

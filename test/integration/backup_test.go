@@ -1,0 +1,80 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package integration
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/drover-dev/drover/internal/testutil/plane"
+)
+
+func TestBackupUnderLoadRestores(t *testing.T) {
+	work := t.TempDir()
+	drover := func(dir string, args ...string) *exec.Cmd {
+		return plane.Command(t, append([]string{"--data-dir", dir}, args...)...)
+	}
+	p := plane.Start(t, plane.Options{})
+	succeeds(t, drover(p.Dir, "run", "once", "--dir", work, "--wait", "--", "sh", "-c", "echo result | tee -a runs"))
+
+	var load sync.WaitGroup
+	started := make(chan struct{})
+	jobs := p.Client().BatchV1().Jobs("default")
+	load.Go(func() {
+		for i := range 60 {
+			job := trueJob(fmt.Sprint("load-", i))
+			job.Spec.BackoffLimit = new(int32(6))
+			if _, err := jobs.Create(t.Context(), job, metav1.CreateOptions{}); err != nil {
+				t.Error(err)
+			}
+			if i == 20 {
+				close(started)
+			}
+		}
+	})
+	<-started
+	file := filepath.Join(work, "backup")
+	succeeds(t, drover(p.Dir, "backup", file))
+	load.Wait()
+	if info, err := os.Stat(file); err != nil || info.Mode() != 0o600 {
+		t.Errorf("the backup is not private: %v, %v", info, err)
+	}
+	if text := fails(t, drover(p.Dir, "restore", file)); !strings.Contains(text, "is not empty") {
+		t.Errorf("restoring over a cluster: %s", text)
+	}
+	noError(t, p.Stop())
+
+	whole, err := os.ReadFile(file)
+	noError(t, err)
+	for _, size := range []int{0, 20, len(whole) / 2, len(whole) - 1} {
+		noError(t, os.WriteFile(file+".cut", whole[:size], 0o600))
+		text := fails(t, drover(work+"/cut", "restore", file+".cut"))
+		if _, err := os.Stat(work + "/cut"); err == nil || !strings.Contains(text, "truncated") {
+			t.Errorf("restoring the first %d bytes: %s, %v", size, text, err)
+		}
+	}
+
+	// The second round restores a backup of the stopped first one.
+	for _, dir := range []string{work + "/first", work + "/second"} {
+		succeeds(t, drover(dir, "restore", file))
+		restored := plane.Start(t, plane.Options{Dir: dir, Durable: true})
+		if out := succeeds(t, drover(dir, "wait", "--all", "--timeout", "3m")); !strings.Contains(out, "load-20") {
+			t.Errorf("a Job from before the backup is missing:\n%s", out)
+		}
+		if log := succeeds(t, drover(dir, "logs", "once")); log != "result\n" {
+			t.Errorf("restored log: %q", log)
+		}
+		noError(t, restored.Stop())
+		succeeds(t, drover(dir, "backup", file))
+	}
+	if runs, _ := os.ReadFile(work + "/runs"); string(runs) != "result\n" {
+		t.Errorf("the finished Job ran again: %q", runs)
+	}
+}

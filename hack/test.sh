@@ -17,7 +17,7 @@ run() { # suite, arguments of go test
 }
 build() { hack/build.sh ./cmd/...; }
 
-unit() { run unit -race -timeout 20m $(go list ./... | grep -v -E "$heavy"); }
+unit() { build && run unit -race -timeout 20m $(go list ./... | grep -v -E "$heavy"); }
 integration() { build && run integration -timeout 30m $(go list ./... | grep -E "$heavy" | grep -v -E '/test/(e2e|differential|long)'); }
 e2e() { build && run e2e -timeout 40m -parallel 8 ./test/e2e/...; } # most of these tests only wait
 long() { build && run long -timeout 120m -p 1 ./test/long/...; }

@@ -23,7 +23,7 @@ func TestServiceInstallAndUninstall(t *testing.T) {
 		return cmd
 	}
 	for _, flag := range []string{"--detach", "--runtime=docker", "--no-such-flag"} {
-		if text := fails(t, service("install", "--", flag)); !strings.Contains(text, flag) {
+		if text, err := service("install", "--", flag).CombinedOutput(); err == nil || !strings.Contains(string(text), flag) {
 			t.Errorf("the error does not name %s: %s", flag, text)
 		}
 	}

@@ -12,14 +12,15 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/drover-dev/drover/internal/kubeclient/partialmeta"
+	"github.com/drover-dev/drover/internal/kubeclient/statuswriter"
 )
 
-// cronAPI is what a controller of CronJobs asks of the API server. Errors are those of client-go.
+// cronAPI holds the controller's API requests. Errors are those of client-go.
 type cronAPI[C, J apiObject] interface {
 	// CronJob reads a CronJob from the API server itself.
 	CronJob(ctx context.Context, namespace, name string) (C, error)
 	// StoreCronStatus writes status and annotations of after, provided that the stored CronJob has its resource version, and returns
-	// the new version. before is what is stored as far as is known.
+	// the new version. before is the stored version.
 	StoreCronStatus(ctx context.Context, before, after C) (resourceVersion string, err error)
 
 	// Job reads a Job from the API server itself.
@@ -31,20 +32,17 @@ type cronAPI[C, J apiObject] interface {
 }
 
 // cronClient is the cronAPI of batch/v1 on a real API server.
-type cronClient struct{ client kubernetes.Interface }
+type cronClient struct {
+	client kubernetes.Interface
+	status *statuswriter.Writer
+}
 
 func (c cronClient) CronJob(ctx context.Context, namespace, name string) (*batchv1.CronJob, error) {
 	return c.client.BatchV1().CronJobs(namespace).Get(ctx, name, metav1.GetOptions{})
 }
 
-// StoreCronStatus sends no spec: the API server takes the stored one.
-func (c cronClient) StoreCronStatus(ctx context.Context, _, cron *batchv1.CronJob) (string, error) {
-	stored, err := partialmeta.Metadata(ctx, c.client.BatchV1().RESTClient().Put().Namespace(cron.Namespace).Resource("cronjobs").Name(cron.Name).SubResource("status").
-		Body(&batchv1.CronJob{ObjectMeta: cron.ObjectMeta, Status: cron.Status}))
-	if err != nil {
-		return "", err
-	}
-	return stored.ResourceVersion, nil
+func (c cronClient) StoreCronStatus(ctx context.Context, before, after *batchv1.CronJob) (string, error) {
+	return c.status.Write(ctx, before, after)
 }
 
 func (c cronClient) Job(ctx context.Context, namespace, name string) (*batchv1.Job, error) {

@@ -25,10 +25,10 @@ import (
 func BenchmarkAnHourOfManyCronJobs(b *testing.B) {
 	const n = 100_000
 	clock := clocktesting.NewFakeClock(reconciletest.Start)
-	c := newCronJobController(CronJobConfig{}, &obligingAPI{clock: clock}, noEvents{}, clock, slog.New(slog.DiscardHandler))
+	c := newController(batchCronKind(), Config{}, &obligingAPI{clock: clock}, noEvents{}, clock, slog.New(slog.DiscardHandler))
 	defer c.queue.ShutDown()
 	crons := cache.NewIndexer(cache.MetaNamespaceKeyFunc, cache.Indexers{})
-	jobs := cache.NewIndexer(cache.MetaNamespaceKeyFunc, cronIndexers)
+	jobs := cache.NewIndexer(cache.MetaNamespaceKeyFunc, batchCronKind().indexers())
 	c.crons, c.jobs = crons, jobs
 	for i := range n {
 		cron := aCronJob(fmt.Sprintf("c%d", i), fmt.Sprintf("%d * * * *", i%60), withLimits(1, 1))
@@ -43,13 +43,15 @@ func BenchmarkAnHourOfManyCronJobs(b *testing.B) {
 	work := func() {
 		for c.queue.Len() > 0 {
 			key, _ := c.queue.Get()
-			c.turn(context.Background(), key)
+			if err := c.sync(b.Context(), key); err != nil {
+				b.Fatal(err)
+			}
 			c.queue.Done(key)
 			turns++
 		}
 	}
 	for _, o := range crons.List() {
-		c.cronAdded(o.(*batchv1.CronJob))
+		c.enqueue(o.(*batchv1.CronJob))
 	}
 	work()
 	b.ReportMetric(float64(heapInUse()-before)/n, "B/cronjob-idle")
@@ -58,7 +60,7 @@ func BenchmarkAnHourOfManyCronJobs(b *testing.B) {
 	for range b.N {
 		for end := clock.Now().Add(time.Hour); clock.Now().Before(end); {
 			clock.SetTime(clock.Now().Add(time.Second))
-			c.advance(clock.Now())
+			c.alarms.fire(clock.Now(), c.queue)
 			work()
 		}
 	}

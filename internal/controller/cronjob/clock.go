@@ -4,83 +4,92 @@ package cronjob
 
 import (
 	"context"
+	"sync"
 	"time"
+
+	"github.com/drover-dev/drover/internal/controller/reconcile"
 )
 
-// Every longestNap the clock is looked at, whatever is due, because a timer does not run while the machine sleeps, and does not
-// know when the clock is set.
-const longestNap = time.Second
-
-// How much a clock may differ from what was to be expected.
 const (
-	smallStep  = 500 * time.Millisecond // against the time that really has passed, before the clock counts as set
-	smallDelay = 5 * time.Second        // of a process that has much to do, before it counts as having been stopped
+	// clockCheckPeriod limits each wait, because a timer notices neither system sleep nor a change of the clock.
+	clockCheckPeriod = time.Second
+	// maxClockStep is how far the wall clock may move against the monotonic clock before it counts as changed.
+	maxClockStep = 500 * time.Millisecond
+	// maxStall is how late a check may run before the process counts as having been paused.
+	maxStall = 5 * time.Second
 )
 
-// jump says what is odd about the time between two looks at the clock.
+// jump is a discontinuity between two readings of the clock.
 type jump int
 
 const (
 	noJump  jump = iota
-	forward      // due times may have passed unnoticed: the machine slept, the process was stopped, or the clock was set forward
+	forward      // the machine slept, the process was paused, or the clock was set forward
 	back         // the clock was set back
 )
 
-// jumpBetween compares two looks at the clock of which the second was meant to come at most longestNap after the first. Instants
-// that carry no monotonic reading tell only of what shows in their distance.
+// jumpBetween compares two readings that should be at most clockCheckPeriod apart.
 func jumpBetween(before, after time.Time) jump {
-	shown := after.Round(0).Sub(before.Round(0))
-	switch passed := after.Sub(before); {
-	case shown < 0, shown-passed < -smallStep:
+	wall := after.Round(0).Sub(before.Round(0))
+	switch elapsed := after.Sub(before); {
+	case wall < 0, wall-elapsed < -maxClockStep:
 		return back
-	case shown-passed > smallStep, shown > longestNap+smallDelay:
+	case wall-elapsed > maxClockStep, wall > clockCheckPeriod+maxStall:
 		return forward
 	}
 	return noJump
 }
 
-// keepTime hands out CronJobs when their time comes, until ctx ends.
-func (c *cronController[C, J]) keepTime(ctx context.Context) {
+// runAlarms enqueues CronJobs at their alarm times until ctx is canceled.
+func (c *Controller[C, J]) runAlarms(ctx context.Context) {
 	before := c.clock.Now()
-	timer := c.clock.NewTimer(longestNap)
+	timer := c.clock.NewTimer(clockCheckPeriod)
 	defer timer.Stop()
 	for {
 		now := c.clock.Now()
 		c.noticeJump(before, now)
 		before = now
-		nap := longestNap
-		if next := c.advance(now); !next.IsZero() {
-			nap = min(nap, next.Sub(now))
+		delay := clockCheckPeriod
+		if next := c.alarms.fire(now, c.queue); !next.IsZero() {
+			delay = min(delay, next.Sub(now))
 		}
-		timer.Reset(nap)
+		timer.Reset(delay)
 		select {
 		case <-ctx.Done():
 			return
 		case <-timer.C():
-		case <-c.queue.Kick:
+		case <-c.alarms.earlier:
 		}
 	}
 }
 
-// advance hands out the CronJobs whose time has come, and returns when it comes for the next; the zero time: never.
-func (c *cronController[C, J]) advance(now time.Time) time.Time {
-	due, next := c.queue.Advance(now)
-	c.crowd.add(now, due)
-	return next
-}
-
-// noticeJump has every CronJob looked at again when the clock was set or the machine slept.
-func (c *cronController[C, J]) noticeJump(before, now time.Time) {
+// noticeJump reconciles every CronJob after a clock jump.
+func (c *Controller[C, J]) noticeJump(before, now time.Time) {
 	switch jumpBetween(before, now) {
 	case noJump:
 		return
 	case forward:
-		c.setAwake(now)
-		c.log.Warn("Time has passed unnoticed: the machine slept, this process was stopped, or the clock was set", "from", before.Round(0), "to", now.Round(0))
+		c.awake.Store(new(now))
+		c.log.Warn("Clock jumped forward: the machine slept, the process was paused, or the clock was set", "from", before.Round(0), "to", now.Round(0))
 	case back:
-		c.log.Warn("The clock was set back", "from", before.Round(0), "to", now.Round(0))
+		c.log.Warn("Clock jumped back", "from", before.Round(0), "to", now.Round(0))
 	}
-	for _, key := range c.states.keys() {
-		c.queue.Look(key)
+	for _, key := range c.states.Keys() {
+		c.invalidate(key, reconcile.Normal)
 	}
+}
+
+// zones caches time zones, because loading one takes longer than a sync. It is safe for concurrent use.
+type zones struct{ known sync.Map }
+
+func (z *zones) load(name string) (*time.Location, error) {
+	if known, ok := z.known.Load(name); ok {
+		return known.(*time.Location), nil
+	}
+	zone, err := time.LoadLocation(name)
+	if err != nil {
+		return nil, err
+	}
+	z.known.Store(name, zone) // there are a few hundred at most
+	return zone, nil
 }

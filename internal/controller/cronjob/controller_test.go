@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -20,7 +21,6 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/utils/clock"
-	clocktesting "k8s.io/utils/clock/testing"
 	"k8s.io/utils/ptr"
 
 	"github.com/drover-dev/drover/internal/controller/reconcile"
@@ -45,15 +45,15 @@ func jobAt(cron, clock string) string {
 	return cronjob.JobName(cron, t)
 }
 
-func TestADueTimeFiresFromMemoryAndItsStatusFollowsInOneWrite(t *testing.T) {
-	w := newCronWorld(t, CronJobConfig{})
+func TestStatusIsWrittenWithoutDelay(t *testing.T) {
+	w := newCronWorld(t, Config{})
 	w.cluster.SubmitCronJob(aCronJob("c", "* * * * *"))
 	w.pass(59 * time.Second)
 	same(t, "requests before it is due", "", w.took())
 	w.pass(time.Second)
-	same(t, "requests when it is due", "POST job", w.took())
+	same(t, "requests when it is due", "POST job, PUT cronjob status", w.took())
 	w.cluster.EndJob("default", jobAt("c", "12:01:00"), batchv1.JobComplete)
-	w.pass(10 * time.Second)
+	w.settle()
 	same(t, "requests afterwards", "PUT cronjob status", w.took())
 	same(t, "events", []string{
 		"c Normal SuccessfulCreate: Created job " + jobAt("c", "12:01:00"),
@@ -64,12 +64,12 @@ func TestADueTimeFiresFromMemoryAndItsStatusFollowsInOneWrite(t *testing.T) {
 		t, _ := time.Parse(time.DateTime, reconciletest.Start.Format(time.DateOnly)+" "+clock)
 		return ptr.To(metav1.NewTime(t))
 	}
-	same(t, "status", batchv1.CronJobStatus{LastScheduleTime: at("12:01:00"), LastSuccessfulTime: at("12:01:00")}, cron.Status)
+	same(t, "status", batchv1.CronJobStatus{Active: []corev1.ObjectReference{}, LastScheduleTime: at("12:01:00"), LastSuccessfulTime: at("12:01:00")}, cron.Status)
 	w.checkInvariants()
 }
 
 func TestALongJobIsListedAsActiveUntilItEnds(t *testing.T) {
-	w := newCronWorld(t, CronJobConfig{})
+	w := newCronWorld(t, Config{})
 	w.cluster.SubmitCronJob(aCronJob("c", "0 * * * *"))
 	w.pass(time.Hour + 2*time.Second)
 	same(t, "requests", "POST job, PUT cronjob status", w.took())
@@ -86,7 +86,7 @@ func TestALongJobIsListedAsActiveUntilItEnds(t *testing.T) {
 }
 
 func TestAtAMinutesEdgeStartsGoBeforeAllElse(t *testing.T) {
-	w := newCronWorld(t, CronJobConfig{})
+	w := newCronWorld(t, Config{})
 	for i := range 5 {
 		w.cluster.SubmitCronJob(aCronJob(fmt.Sprintf("c%d", i), "* * * * *", withLimits(0, 0)))
 	}
@@ -98,12 +98,12 @@ func TestAtAMinutesEdgeStartsGoBeforeAllElse(t *testing.T) {
 	w.took()
 	w.setTime(reconciletest.Start.Add(2 * time.Minute)) // the ends are seen at the very moment of the next starts
 	w.settle()
-	same(t, "requests", "POST job, POST job, POST job, POST job, POST job, ", w.took()[:5*len("POST job, ")])
+	same(t, "requests", strings.Repeat("POST job, PUT cronjob status, ", 5)+strings.Repeat("DELETE job, ", 5), w.took()+", ")
 	w.checkInvariants()
 }
 
 func TestOfThoseDueAtOnceTheMostUrgentGoFirst(t *testing.T) {
-	w := newCronWorld(t, CronJobConfig{})
+	w := newCronWorld(t, Config{})
 	w.cluster.SubmitCronJob(aCronJob("a", "* * * * *"))
 	w.cluster.SubmitCronJob(aCronJob("b", "* * * * *", withDeadline(30)))
 	w.cluster.SubmitCronJob(aCronJob("c", "* * * * *", withDeadline(5)))
@@ -115,34 +115,13 @@ func TestOfThoseDueAtOnceTheMostUrgentGoFirst(t *testing.T) {
 	}, w.told())
 }
 
-func TestManyStartsMakeTheirStatusesWait(t *testing.T) {
-	w := newCronWorld(t, CronJobConfig{})
-	for i := range 500 {
-		w.cluster.SubmitCronJob(aCronJob(fmt.Sprintf("c%03d", i), "* * * * *"))
-	}
-	w.pass(time.Minute + 4*time.Second)
-	requests := w.cluster.Requests()
-	if requests["PUT cronjob status"] > 400 {
-		t.Errorf("%d statuses were written within four seconds of 500 starts", requests["PUT cronjob status"])
-	}
-	for i := range 500 {
-		w.cluster.EndJob("default", jobAt(fmt.Sprintf("c%03d", i), "12:01:00"), batchv1.JobComplete)
-	}
-	w.pass(30 * time.Second)
-	for _, cron := range w.cluster.CronJobs() {
-		if cron.Status.LastScheduleTime == nil || len(cron.Status.Active) > 0 || cron.Status.LastSuccessfulTime == nil {
-			t.Fatalf("status of %s: %+v", cron.Name, cron.Status)
-		}
-	}
-}
-
 func TestAnEditAndAStatusWriteAtOnceAreBothKept(t *testing.T) {
-	w := newCronWorld(t, CronJobConfig{})
+	w := newCronWorld(t, Config{})
 	w.cluster.SubmitCronJob(aCronJob("c", "* * * * *"))
-	w.pass(time.Minute)
+	w.pass(59 * time.Second)
 	w.cluster.EditCronJob("default", "c", func(c *batchv1.CronJob) { c.Spec.Schedule = "*/5 * * * *" })
 	w.setTime(w.clock.Now().Add(3 * time.Second))
-	w.work(1) // the watch has not told of the edit yet
+	w.work(2) // the watch has not told of the edit yet
 	same(t, "requests", "POST job, PUT cronjob status, GET cronjob, PUT cronjob status", w.took())
 	w.settle()
 	cron := w.cluster.FindCronJob("default", "c")
@@ -156,7 +135,7 @@ func TestAnEditAndAStatusWriteAtOnceAreBothKept(t *testing.T) {
 
 // k#65457, k#63371: an edit starts nothing by itself; the next thing that happens does, as upstream.
 func TestAnEditToAPastTimeWaitsForSomethingToHappen(t *testing.T) {
-	w := newCronWorld(t, CronJobConfig{})
+	w := newCronWorld(t, Config{})
 	w.cluster.SubmitCronJob(aCronJob("c", "0 0 1 1 *"))
 	w.pass(3 * time.Hour)
 	w.cluster.EditCronJob("default", "c", func(c *batchv1.CronJob) { c.Spec.Schedule = "0 14 * * *" })
@@ -169,14 +148,14 @@ func TestAnEditToAPastTimeWaitsForSomethingToHappen(t *testing.T) {
 }
 
 func TestAnEditIsDecidedOnOnceThoughTheCacheShowsItBeforeTheWatchTells(t *testing.T) {
-	w := newCronWorld(t, CronJobConfig{})
+	w := newCronWorld(t, Config{})
 	w.cluster.SubmitCronJob(aCronJob("c", "0 0 1 1 *"))
 	w.pass(3 * time.Hour)
 	w.cluster.EditCronJob("default", "c", func(c *batchv1.CronJob) { c.Spec.Schedule = "0 14 * * *" })
 	before, _, _ := w.cronCache.GetByKey("default/c")
 	after := w.cluster.FindCronJob("default", "c")
 	reconciletest.Must(t, w.cronCache.Update(after))
-	w.c.queue.Look("default/c") // for another reason, between the cache and its handler
+	w.c.invalidate("default/c", reconcile.Normal) // for another reason, between the cache and its handler
 	w.work(1)
 	w.c.cronUpdated(before.(*batchv1.CronJob), after)
 	w.seenCrons = w.cluster.Version()
@@ -185,7 +164,7 @@ func TestAnEditIsDecidedOnOnceThoughTheCacheShowsItBeforeTheWatchTells(t *testin
 }
 
 func TestAStartWhoseAnswerIsLostIsNotMadeAgain(t *testing.T) {
-	w := newCronWorld(t, CronJobConfig{})
+	w := newCronWorld(t, Config{})
 	w.cluster.SubmitCronJob(aCronJob("c", "0 * * * *", withPolicy(batchv1.ForbidConcurrent)))
 	w.pass(59 * time.Minute)
 	lose := true
@@ -204,7 +183,7 @@ func TestAStartWhoseAnswerIsLostIsNotMadeAgain(t *testing.T) {
 }
 
 func TestANameThatAStrangerHasCostsOneStart(t *testing.T) {
-	w := newCronWorld(t, CronJobConfig{})
+	w := newCronWorld(t, Config{})
 	w.cluster.SubmitCronJob(aCronJob("c", "0 * * * *"))
 	w.cluster.Submit(&batchv1.Job{ObjectMeta: metav1.ObjectMeta{Name: jobAt("c", "13:00:00"), Namespace: "default"}})
 	w.pass(2*time.Hour + time.Minute)
@@ -214,7 +193,7 @@ func TestANameThatAStrangerHasCostsOneStart(t *testing.T) {
 }
 
 func TestOldJobsMakeRoomInAQuota(t *testing.T) {
-	w := newCronWorld(t, CronJobConfig{})
+	w := newCronWorld(t, Config{})
 	w.cluster.SubmitCronJob(aCronJob("c", "* * * * *", withLimits(1, 1)))
 	w.cluster.JobQuota = 1
 	w.pass(time.Minute + 10*time.Second)
@@ -228,7 +207,7 @@ func TestOldJobsMakeRoomInAQuota(t *testing.T) {
 }
 
 func TestWhatWasMissedWhileTheMachineSleptIsTold(t *testing.T) {
-	w := newCronWorld(t, CronJobConfig{})
+	w := newCronWorld(t, Config{})
 	w.cluster.SubmitCronJob(aCronJob("c", "*/10 * * * *"))
 	w.cluster.SubmitCronJob(aCronJob("d", "*/10 * * * *", withDeadline(20)))
 	w.pass(15 * time.Minute)
@@ -252,7 +231,7 @@ func TestWhatWasMissedWhileTheMachineSleptIsTold(t *testing.T) {
 }
 
 func TestAClockThatIsSetBackStartsNothingTwice(t *testing.T) {
-	w := newCronWorld(t, CronJobConfig{})
+	w := newCronWorld(t, Config{})
 	w.cluster.SubmitCronJob(aCronJob("c", "*/10 * * * *", withLimits(0, 0)))
 	w.pass(25 * time.Minute)
 	for _, name := range w.jobs() {
@@ -267,7 +246,7 @@ func TestAClockThatIsSetBackStartsNothingTwice(t *testing.T) {
 }
 
 func TestACronJobThatIsMadeAgainUnderItsNameBeginsAnew(t *testing.T) {
-	w := newCronWorld(t, CronJobConfig{})
+	w := newCronWorld(t, Config{})
 	w.cluster.SubmitCronJob(aCronJob("c", "* * * * *"))
 	w.pass(time.Minute + 5*time.Second)
 	w.cluster.RemoveCronJob("default", "c")
@@ -276,15 +255,15 @@ func TestACronJobThatIsMadeAgainUnderItsNameBeginsAnew(t *testing.T) {
 	same(t, "Jobs", []string{jobAt("c", "12:02:00"), jobAt("c", "12:04:00")}, w.jobs())
 	w.cluster.RemoveCronJob("default", "c")
 	w.pass(time.Hour)
-	same(t, "states that are left", 0, len(w.c.states.keys()))
+	same(t, "states that are left", 0, len(w.c.states.Keys()))
 	w.checkInvariants()
 }
 
 func TestARestartGoesOnWhereTheOldProcessWas(t *testing.T) {
-	w := newCronWorld(t, CronJobConfig{})
+	w := newCronWorld(t, Config{})
 	w.cluster.SubmitCronJob(aCronJob("c", "* * * * *", withPolicy(batchv1.ForbidConcurrent)))
+	w.failNext("PUT cronjob status", simulate.CrashBefore)
 	w.pass(time.Minute)
-	w.start() // the status knows nothing of the start yet
 	w.pass(10 * time.Second)
 	same(t, "active", 1, len(w.cluster.FindCronJob("default", "c").Status.Active))
 	w.pass(2 * time.Minute)
@@ -297,18 +276,21 @@ func TestARestartGoesOnWhereTheOldProcessWas(t *testing.T) {
 }
 
 func TestWhatIsNotStoredYetIsStoredAtTheEnd(t *testing.T) {
-	w := newCronWorld(t, CronJobConfig{})
+	w := newCronWorld(t, Config{})
 	w.cluster.SubmitCronJob(aCronJob("c", "* * * * *"))
 	w.cluster.SubmitCronJob(aCronJob("idle", "0 0 1 1 *"))
-	w.pass(time.Minute)
+	w.failNext("PUT cronjob status", simulate.Unreachable)
+	w.settle()
+	w.setTime(reconciletest.Start.Add(time.Minute))
+	w.work(1)
 	w.took()
-	w.c.storeAll(t.Context())
+	w.c.flush(t.Context())
 	same(t, "requests", "PUT cronjob status", w.took())
 	same(t, "active", 1, len(w.cluster.FindCronJob("default", "c").Status.Active))
 }
 
 func TestAJobStartedByHandSurprisesNobodyAndCountsAsHistory(t *testing.T) {
-	w := newCronWorld(t, CronJobConfig{})
+	w := newCronWorld(t, Config{})
 	cron := w.cluster.SubmitCronJob(aCronJob("c", "0 * * * *", withLimits(1, 1)))
 	w.pass(time.Second)
 	for _, name := range []string{"one", "two"} {
@@ -325,7 +307,7 @@ func TestAJobStartedByHandSurprisesNobodyAndCountsAsHistory(t *testing.T) {
 }
 
 func TestAWriteThatDoesNotWorkIsTriedAgain(t *testing.T) {
-	w := newCronWorld(t, CronJobConfig{})
+	w := newCronWorld(t, Config{})
 	w.cluster.SubmitCronJob(aCronJob("c", "0 * * * *"))
 	failures := 3
 	w.cluster.Fault = func(request string) simulate.Fault {
@@ -341,7 +323,7 @@ func TestAWriteThatDoesNotWorkIsTriedAgain(t *testing.T) {
 }
 
 func TestAnOldJobThatCouldNotBeDeletedDoesNotStayForEver(t *testing.T) {
-	w := newCronWorld(t, CronJobConfig{})
+	w := newCronWorld(t, Config{})
 	w.cluster.SubmitCronJob(aCronJob("c", "0 * * * *", withLimits(0, 0)))
 	w.pass(time.Hour + 2*time.Second)
 	w.cluster.EditCronJob("default", "c", func(c *batchv1.CronJob) { c.Spec.Suspend = ptr.To(true) })
@@ -358,7 +340,7 @@ func TestAnOldJobThatCouldNotBeDeletedDoesNotStayForEver(t *testing.T) {
 	w.cluster.EndJob("default", jobAt("c", "13:00:00"), batchv1.JobFailed)
 	w.took()
 	w.pass(3 * time.Second)
-	same(t, "requests while it cannot be deleted", "DELETE job, DELETE job, PUT cronjob status, DELETE job", w.took())
+	same(t, "requests while it cannot be deleted", "DELETE job, PUT cronjob status, DELETE job, DELETE job", w.took())
 	w.pass(time.Second)
 	same(t, "requests when it can", "DELETE job", w.took())
 	same(t, "Jobs", nil, w.jobs())
@@ -366,7 +348,7 @@ func TestAnOldJobThatCouldNotBeDeletedDoesNotStayForEver(t *testing.T) {
 }
 
 func TestAJobThatEndsWhileTheWatchIsBrokenOffIsSeenToHaveEnded(t *testing.T) {
-	w := newCronWorld(t, CronJobConfig{})
+	w := newCronWorld(t, Config{})
 	w.cluster.SubmitCronJob(aCronJob("c", "0 * * * *", withLimits(0, 0)))
 	w.pass(time.Hour - time.Second)
 	w.setTime(reconciletest.Start.Add(time.Hour))
@@ -380,14 +362,14 @@ func TestAJobThatEndsWhileTheWatchIsBrokenOffIsSeenToHaveEnded(t *testing.T) {
 }
 
 func TestAJobThatIsDeletedWhileTheWatchIsBrokenOffIsSeenToBeGone(t *testing.T) {
-	w := newCronWorld(t, CronJobConfig{})
+	w := newCronWorld(t, Config{})
 	w.cluster.SubmitCronJob(aCronJob("c", "0 * * * *"))
 	w.pass(time.Hour - time.Second)
 	w.setTime(reconciletest.Start.Add(time.Hour))
 	w.work(1)
 	w.cluster.Remove("default", jobAt("c", "13:00:00"))
 	w.relist()
-	w.pass(10 * time.Second)
+	w.pass(unseenJobDelay)
 	same(t, "active", 0, len(w.cluster.FindCronJob("default", "c").Status.Active))
 	same(t, "events", []string{
 		"c Normal SuccessfulCreate: Created job " + jobAt("c", "13:00:00"),
@@ -397,15 +379,14 @@ func TestAJobThatIsDeletedWhileTheWatchIsBrokenOffIsSeenToBeGone(t *testing.T) {
 }
 
 func TestAnEditThatOnlyAConflictTellsOfIsFollowed(t *testing.T) {
-	w := newCronWorld(t, CronJobConfig{})
+	w := newCronWorld(t, Config{})
 	w.cluster.SubmitCronJob(aCronJob("c", "0 * * * *", withLimits(1, 1)))
 	w.pass(time.Hour + 2*time.Second)
 	w.cluster.EndJob("default", jobAt("c", "13:00:00"), batchv1.JobFailed)
 	w.tellJobs(1)
-	w.work(1) // decides that the status is to be stored
 	w.cluster.EditCronJob("default", "c", withLimits(0, 0))
 	w.setTime(w.clock.Now().Add(2 * time.Second))
-	w.work(1) // meets a conflict, reads what is stored, and stores the status
+	w.work(2) // meets a conflict, reads what is stored, and stores the status
 	w.relist()
 	w.settle()
 	same(t, "Jobs", nil, w.jobs())
@@ -437,103 +418,8 @@ func TestJumpsOfTheClock(t *testing.T) {
 	}
 }
 
-func TestTheQueueGivesTurnsByUrgency(t *testing.T) {
-	c := clocktesting.NewFakeClock(reconciletest.Start)
-	q := newCronQueue("test", c, nil)
-	defer q.ShutDown()
-	at := func(d time.Duration) time.Time { return reconciletest.Start.Add(d) }
-	q.LookAt("late", at(2*time.Second), noHurry)
-	q.LookAt("early", at(time.Second), noHurry)
-	q.LookAt("urgent", at(time.Second), time.Second)
-	q.LookAt("never", at(time.Second), 0)
-	q.LookAt("never", time.Time{}, 0)
-	q.StoreAt("stored", at(2*time.Second))
-	q.StoreAt("stored", at(3*time.Second)) // later than what was asked for: it does not count
-	q.Tidy("tidied")
-	q.Look("looked")
-	q.Look("early") // is moved up when its time comes
-	q.Store("late")
-	c.SetTime(at(2 * time.Second))
-	if _, next := q.Advance(c.Now()); !next.IsZero() {
-		t.Errorf("next alarm at %v, want none", next)
-	}
-	var got []string
-	for q.Len() > 0 {
-		key, _ := q.Get()
-		got = append(got, fmt.Sprintf("%s %+v", key, q.Take(key)))
-		q.Done(key)
-	}
-	same(t, "turns", []string{
-		"urgent {Look:true Store:false Due:true Version:}",
-		"early {Look:true Store:false Due:true Version:}",
-		"late {Look:true Store:true Due:true Version:}",
-		"looked {Look:true Store:false Due:false Version:}",
-		"stored {Look:false Store:true Due:false Version:}",
-		"tidied {Look:true Store:false Due:false Version:}",
-	}, got)
-}
-
-func TestOfTwoVersionsToLookAtTheLaterCounts(t *testing.T) {
-	q := newCronQueue("", clocktesting.NewFakeClock(reconciletest.Start), nil)
-	defer q.ShutDown()
-	q.LookIfNewer("default/c", "12")
-	q.LookIfNewer("default/c", "9")
-	same(t, "what is to be done", cronAsk{Version: "12"}, q.Take("default/c"))
-}
-
-func TestNoKeyWaitsForEver(t *testing.T) {
-	c := clocktesting.NewFakeClock(reconciletest.Start)
-	q := newCronQueue("test", c, nil)
-	defer q.ShutDown()
-	q.Store("patient")
-	for i := range 100 {
-		c.SetTime(reconciletest.Start.Add(time.Duration(i) * time.Second))
-		q.LookAt(fmt.Sprint("busy", i), c.Now(), 0)
-		q.Advance(c.Now())
-		key, _ := q.Get()
-		q.Take(key)
-		q.Done(key)
-		if key == "patient" {
-			if waited := c.Now().Sub(reconciletest.Start); waited > maxPatience+2*time.Second {
-				t.Errorf("it waited %v", waited)
-			}
-			return
-		}
-	}
-	t.Error("it never had a turn")
-}
-
-// slowToCreate is a cronAPI whose creates take a while, because of a webhook for instance.
-type slowToCreate struct {
-	cronAPI[*batchv1.CronJob, *batchv1.Job]
-	during func()
-}
-
-func (a slowToCreate) CreateJob(ctx context.Context, j *batchv1.Job) (*batchv1.Job, error) {
-	a.during()
-	return a.cronAPI.CreateJob(ctx, j)
-}
-
-func TestNoJobIsLookedAtWhileOneStartTakesLong(t *testing.T) {
-	p := reconcile.NewPrecedence(clock.RealClock{})
-	w := newCronWorld(t, CronJobConfig{Precedence: p})
-	w.cluster.SubmitCronJob(aCronJob("c", "* * * * *"))
-	w.settle()
-	created := false
-	w.c.api = slowToCreate{w.c.api, func() {
-		created = true
-		if p.Waiting != 0 {
-			t.Errorf("others give way to %d starts, want 0", p.Waiting)
-		}
-	}}
-	w.pass(time.Minute)
-	if !created {
-		t.Error("no Job was started")
-	}
-}
-
 func TestAnEditAtTheDueTimeLosesNoRun(t *testing.T) {
-	w := newCronWorld(t, CronJobConfig{})
+	w := newCronWorld(t, Config{})
 	w.cluster.SubmitCronJob(aCronJob("c", "10 12 * * *"))
 	w.pass(9 * time.Minute)
 	w.setTime(reconciletest.Start.Add(10*time.Minute + 10*time.Millisecond))
@@ -545,7 +431,7 @@ func TestAnEditAtTheDueTimeLosesNoRun(t *testing.T) {
 }
 
 func TestACronJobIsRevivedAfterTheClockWasWrong(t *testing.T) {
-	w := newCronWorld(t, CronJobConfig{})
+	w := newCronWorld(t, Config{})
 	w.cluster.SubmitCronJob(aCronJob("c", "* * * * *"))
 	w.pass(time.Minute)
 	right := w.clock.Now()
@@ -560,44 +446,18 @@ func TestACronJobIsRevivedAfterTheClockWasWrong(t *testing.T) {
 	same(t, "Jobs two minutes after that was taken back", true, len(w.jobs()) >= 4)
 }
 
-func TestOthersGiveWayToStartsForAWhile(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p := reconcile.NewPrecedence(clock.RealClock{})
-		passed := func() time.Duration {
-			begin := time.Now()
-			p.GiveWay(t.Context())
-			return time.Since(begin)
-		}
-		same(t, "nothing to start: waited", 0, passed())
-		p.Add(2)
-		time.AfterFunc(time.Second, func() { p.Add(-1) })
-		time.AfterFunc(2*time.Second, func() { p.Add(-1) })
-		same(t, "two starts: waited", 2*time.Second, passed())
-		p.Add(1)
-		same(t, "a start without end: waited", reconcile.MaxPrecedence, passed())
-		same(t, "a start without end, the second time: waited", 0, passed())
-		p.Add(-1)
-		p.Add(1)
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		begin := time.Now()
-		p.GiveWay(ctx)
-		same(t, "a process that ends: waited", time.Second, time.Since(begin))
-	})
-}
-
 // The loop itself, with its timers, on a clock that jumps from event to event.
 func TestTheControllerStartsOnTheSecondAndEndsWhenAsked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := simulate.New(time.Now())
 		api := &liveCronAPI{cluster: cluster}
-		c := newCronJobController(CronJobConfig{Workers: 3}, api, noEvents{}, clock.RealClock{}, slog.New(slog.DiscardHandler))
-		crons, jobs := cache.NewIndexer(cache.MetaNamespaceKeyFunc, cache.Indexers{}), cache.NewIndexer(cache.MetaNamespaceKeyFunc, cronIndexers)
+		c := newController(batchCronKind(), Config{Workers: 3}, api, noEvents{}, clock.RealClock{}, slog.New(slog.DiscardHandler))
+		crons, jobs := cache.NewIndexer(cache.MetaNamespaceKeyFunc, cache.Indexers{}), cache.NewIndexer(cache.MetaNamespaceKeyFunc, batchCronKind().indexers())
 		c.crons, c.jobs = crons, jobs
 		for i := range 20 {
 			cron := cluster.SubmitCronJob(aCronJob(fmt.Sprintf("c%d", i), []string{"* * * * *", "*/5 * * * *", "@every 90s"}[i%3]))
 			reconciletest.Must(t, crons.Add(cron))
-			c.cronAdded(cron)
+			c.enqueue(cron)
 		}
 		begin := time.Now()
 		ctx, cancel := context.WithCancel(t.Context())

@@ -3,6 +3,8 @@
 package cronjob
 
 import (
+	"fmt"
+
 	batchv1 "k8s.io/api/batch/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/tools/cache"
@@ -11,11 +13,8 @@ import (
 	"github.com/drover-dev/drover/internal/core/cronjob"
 )
 
-// jobsOfCronJob is the name of the index over the Jobs in the cache by the UID of the CronJob that controls them.
+// jobsOfCronJob indexes the cached Jobs by the UID of the CronJob that controls them.
 const jobsOfCronJob = "cronJob"
-
-// cronIndexers are for batch/v1.
-var cronIndexers = batchCronKind().indexers()
 
 func (k cronKind[C, J]) indexers() cache.Indexers {
 	return cache.Indexers{jobsOfCronJob: func(o any) ([]string, error) {
@@ -34,7 +33,7 @@ func (k *cronKind[C, J]) cronJobOf(j J) *metav1.OwnerReference {
 	return nil
 }
 
-// slimCronJob cuts a CronJob down to what goes back with every status. It is a cache.TransformFunc.
+// slimCronJob is a cache.TransformFunc. The API server ignores managedFields in a status write, so none are lost.
 func slimCronJob(obj any) (any, error) {
 	if c, ok := obj.(*batchv1.CronJob); ok {
 		c.TypeMeta = metav1.TypeMeta{}
@@ -43,85 +42,74 @@ func slimCronJob(obj any) (any, error) {
 	return obj, nil
 }
 
-// The handlers do no work: they have those CronJobs looked at for which something has changed that a decision may depend on. Our
-// own writes coming back are no news.
-
-func (c *cronController[C, J]) cronAdded(cron C) {
-	key := reconcile.KeyOf(cron)
-	c.states.of(key, cron.GetUID()) // known from now on, for the case that the clock is set
-	c.queue.LookIfNewer(key, cron.GetResourceVersion())
+func (c *Controller[C, J]) addHandlers(crons, jobs cache.SharedIndexInformer) error {
+	if err := jobs.AddIndexers(c.kind.indexers()); err != nil {
+		return fmt.Errorf("indexing the Jobs of CronJobs: %w", err)
+	}
+	c.crons, c.jobs = crons.GetIndexer(), jobs.GetIndexer()
+	cronHandler, err := crons.AddEventHandler(reconcile.HandlerOf(c.enqueue, c.cronUpdated, c.enqueue))
+	if err != nil {
+		return fmt.Errorf("watching CronJobs: %w", err)
+	}
+	jobHandler, err := jobs.AddEventHandler(reconcile.HandlerOf(c.enqueueOwner, c.childUpdated, c.childDeleted))
+	if err != nil {
+		return fmt.Errorf("watching the Jobs of CronJobs: %w", err)
+	}
+	c.synced = []cache.InformerSynced{jobHandler.HasSynced, func() bool { return c.forbidden.Load() || cronHandler.HasSynced() }}
+	return nil
 }
 
-func (c *cronController[C, J]) cronUpdated(before, after C) {
-	if reconcile.SameVersion(before, after) {
-		return
-	}
-	key := reconcile.KeyOf(after)
-	if state := c.states.get(key); state == nil || state.uid != after.GetUID() || state.isNews(after.GetResourceVersion()) {
-		c.queue.LookIfNewer(key, after.GetResourceVersion())
-	}
-}
+func (c *Controller[C, J]) enqueue(cron C) { c.queue.Add(reconcile.KeyOf(cron)) }
 
-func (c *cronController[C, J]) cronDeleted(cron C) { c.queue.Look(reconcile.KeyOf(cron)) }
-
-func (c *cronController[C, J]) childAdded(j J) {
-	if ref := c.kind.cronJobOf(j); ref != nil {
-		state := c.states.get(j.GetNamespace() + "/" + ref.Name)
-		if state != nil && state.uid == ref.UID && state.expected(j.GetName()) && c.isJustBegun(j) {
-			return
-		}
-	}
-	c.wakeOwner(j)
-}
-
-// isJustBegun reports whether nothing has become of a Job yet. A watch that was broken off for a while may tell of a Job for the first
-// time when it has ended, and then tells nothing more.
-func (c *cronController[C, J]) isJustBegun(j J) bool {
-	child := c.kind.child(j)
-	return child.Result == cronjob.Running && !child.Deleting
-}
-
-func (c *cronController[C, J]) childUpdated(before, after J) {
-	if reconcile.SameVersion(before, after) {
-		return
-	}
-	oldRef, ref := c.kind.cronJobOf(before), c.kind.cronJobOf(after)
-	switch {
-	case oldRef != nil && (ref == nil || oldRef.UID != ref.UID):
-		c.wakeOwner(before)
-		c.wakeOwner(after)
-	case ref != nil && (oldRef == nil || c.matters(before, after)):
-		c.wakeOwner(after)
+func (c *Controller[C, J]) cronUpdated(before, after C) {
+	state := c.states.Get(reconcile.KeyOf(after))
+	if !reconcile.SameVersion(before, after) && (state == nil || !state.overlay.IsOwnWrite(after)) {
+		c.enqueue(after)
 	}
 }
 
-func (c *cronController[C, J]) childDeleted(j J) {
-	if ref, child := c.kind.cronJobOf(j), c.kind.child(j); ref != nil && child.Result != cronjob.Running {
-		if state := c.states.get(j.GetNamespace() + "/" + ref.Name); state != nil && state.uid == ref.UID {
-			state.noteDeleted(child)
-		}
-	}
-	c.wakeOwner(j)
-}
-
-// matters reports whether a change of a Job may change what its CronJob needs.
+// childUpdated ignores the changes of a Job on which no decision depends.
 //
-// Differs: upstream looks at the CronJob whenever a Job's counters move.
-func (c *cronController[C, J]) matters(before, after J) bool {
+// Differs: upstream syncs the CronJob whenever a Job's counters change.
+func (c *Controller[C, J]) childUpdated(before, after J) {
+	if c.kind.cronJobOf(before) == nil && c.kind.cronJobOf(after) == nil {
+		return
+	}
 	b, a := c.kind.child(before), c.kind.child(after)
-	b.ResourceVersion, b.Started = a.ResourceVersion, a.Started // these only tell of the Job
-	return a != b
+	b.ResourceVersion, b.Started = a.ResourceVersion, a.Started
+	if a.Controller != b.Controller {
+		c.enqueueOwner(before)
+	}
+	if a != b {
+		c.enqueueOwner(after)
+	}
 }
 
-// wakeOwner has the CronJob that controls j looked at.
-func (c *cronController[C, J]) wakeOwner(j J) {
+func (c *Controller[C, J]) childDeleted(j J) {
 	ref := c.kind.cronJobOf(j)
 	if ref == nil {
 		return
 	}
-	cron, exists, err := c.cached(j.GetNamespace() + "/" + ref.Name)
-	if err != nil || !exists || cron.GetUID() != ref.UID {
-		return // it is not known yet, and is looked at when it is; or no more
+	state := c.states.Get(j.GetNamespace() + "/" + ref.Name)
+	if child := c.kind.child(j); child.Result != cronjob.Running && state != nil && state.uid == ref.UID {
+		state.addDeleted(child)
 	}
-	c.queue.Look(reconcile.KeyOf(cron))
+	c.enqueueOwner(j)
+}
+
+func (c *Controller[C, J]) enqueueOwner(j J) {
+	if ref := c.kind.cronJobOf(j); ref != nil {
+		key := j.GetNamespace() + "/" + ref.Name
+		if cron, exists := c.cached(key); exists && cron.GetUID() == ref.UID {
+			c.invalidate(key, reconcile.Normal)
+		}
+	}
+}
+
+// invalidate requests a new decision for a CronJob that has not itself changed.
+func (c *Controller[C, J]) invalidate(key string, p reconcile.Priority) {
+	if state := c.states.Get(key); state != nil {
+		state.stale.Store(true)
+	}
+	c.queue.AddWithPriority(key, p, 0)
 }

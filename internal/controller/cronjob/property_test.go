@@ -60,7 +60,7 @@ var stormSchedules = []string{"* * * * *", "*/5 * * * *", "*/7 * * * *", "0 * * 
 func newCronStorm(t *testing.T, seed uint64) *cronStorm {
 	t.Helper()
 	rng := rand.New(rand.NewPCG(seed, 43))
-	s := &cronStorm{t: t, rng: rng, w: newCronWorld(t, CronJobConfig{}), edited: map[string]bool{}, born: map[string]time.Time{}}
+	s := &cronStorm{t: t, rng: rng, w: newCronWorld(t, Config{}), edited: map[string]bool{}, born: map[string]time.Time{}}
 	s.faults = []float64{0, 0.02, 0.15}[rng.IntN(3)]
 	s.w.cluster.Fault = s.fault
 	for i := range 1 + rng.IntN(3) {
@@ -148,7 +148,7 @@ func (s *cronStorm) step() {
 func (s *cronStorm) advance(d time.Duration) {
 	w := s.w
 	end := w.clock.Now().Add(d)
-	if next := w.c.advance(w.clock.Now()); !next.IsZero() && next.Before(end) {
+	if next := w.fireAlarms(); !next.IsZero() && next.Before(end) {
 		end = next
 	}
 	w.setTime(end)
@@ -319,8 +319,8 @@ func (s *cronStorm) checkAtRest(cron *batchv1.CronJob) {
 			}
 		}
 	}
-	record := w.c.states.get(key).memory.Record(cronjob.FromBatch(cron), cronjob.DefaultOptions())
-	if record.Urgency != cronjob.Nothing && w.c.queue.stores.at[key] == nil {
+	record := w.c.states.Get(key).memory.Record(cronjob.FromBatch(cron), cronjob.DefaultOptions())
+	if record.Urgency == cronjob.AtOnce || record.Urgency == cronjob.Eventually && w.c.states.Get(key).writeAt.IsZero() {
 		t.Errorf("%s has something to store (urgency %d) and does not mean to", key, record.Urgency)
 	}
 	for _, ref := range record.Status.Active {
@@ -336,7 +336,7 @@ func (s *cronStorm) checkAtRest(cron *batchv1.CronJob) {
 	if n, limit := classes[batchv1.JobFailed], int(*cron.Spec.FailedJobsHistoryLimit); n > limit {
 		t.Errorf("%s keeps %d failed Jobs of %d", key, n, limit)
 	}
-	if w.c.queue.looks.at[key] == nil && !*cron.Spec.Suspend {
+	if w.c.alarms.byKey[key] == nil && !*cron.Spec.Suspend {
 		t.Errorf("%s waits for nothing: it would never start again", key)
 	}
 	s.checkNothingLost(cron)

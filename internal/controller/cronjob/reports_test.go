@@ -40,7 +40,7 @@ func (w *cronWorld) stopped(d time.Duration, meanwhile func()) {
 
 // k#42649
 func TestAScheduleThatMissedHundredsOfTimesGoesOn(t *testing.T) {
-	w := newCronWorld(t, CronJobConfig{})
+	w := newCronWorld(t, Config{})
 	w.setTime(reconciletest.Start.Add(30 * time.Second))
 	w.cluster.SubmitCronJob(aCronJob("c", "* * * * *"))
 	w.settle()
@@ -58,7 +58,7 @@ func TestAScheduleThatMissedHundredsOfTimesGoesOn(t *testing.T) {
 
 // k#58748
 func TestAJobThatNeverStartsMakesNoPileUnderForbid(t *testing.T) {
-	w := newCronWorld(t, CronJobConfig{})
+	w := newCronWorld(t, Config{})
 	w.cluster.SubmitCronJob(aCronJob("c", "* * * * *", withPolicy(batchv1.ForbidConcurrent)))
 	w.pass(4*time.Minute + 10*time.Second)
 	same(t, "Jobs", []string{jobAt("c", "12:01:00")}, w.jobs())
@@ -77,7 +77,7 @@ func TestAJobThatNeverStartsMakesNoPileUnderForbid(t *testing.T) {
 
 // k#101148
 func TestARunThatCameTooLateIsTold(t *testing.T) {
-	w := newCronWorld(t, CronJobConfig{})
+	w := newCronWorld(t, Config{})
 	w.cluster.SubmitCronJob(aCronJob("c", "*/2 * * * *", withDeadline(20)))
 	w.pass(100 * time.Second)
 	w.stopped(time.Minute, nil)
@@ -103,7 +103,7 @@ func TestAScheduleThatWasSuspendedForLongGoesOn(t *testing.T) {
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
-			w := newCronWorld(t, CronJobConfig{})
+			w := newCronWorld(t, Config{})
 			w.cluster.SubmitCronJob(aCronJob("c", "* * * * *", tc.options...))
 			w.settle()
 			w.cluster.EditCronJob("default", "c", func(c *batchv1.CronJob) { c.Spec.Suspend = ptr.To(true) })
@@ -142,7 +142,7 @@ func TestChangesOfTheClocks(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			begin, err := time.Parse(time.RFC3339, tc.begin)
 			reconciletest.Must(t, err)
-			w := newCronWorld(t, CronJobConfig{})
+			w := newCronWorld(t, Config{})
 			w.setTime(begin)
 			w.start()
 			cron := aCronJob("c", tc.schedule)
@@ -167,7 +167,7 @@ func TestChangesOfTheClocks(t *testing.T) {
 // A Job with a time to live of nothing, or one that a user cleans away at once, can be gone before its CronJob has its turn: the run
 // that had succeeded was shown as deleted.
 func TestARunThatSucceededCountsAlsoIfItsJobIsDeletedAtOnce(t *testing.T) {
-	w := newCronWorld(t, CronJobConfig{})
+	w := newCronWorld(t, Config{})
 	w.cluster.SubmitCronJob(aCronJob("c", "* * * * *"))
 	w.pass(70 * time.Second)
 	w.cluster.EndJob("default", jobAt("c", "12:01:00"), batchv1.JobComplete)

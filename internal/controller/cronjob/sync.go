@@ -6,197 +6,178 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	"k8s.io/apimachinery/pkg/util/resourceversion"
-	"k8s.io/client-go/tools/cache"
 
 	"github.com/drover-dev/drover/internal/controller/reconcile"
 	"github.com/drover-dev/drover/internal/core/cronjob"
 )
 
-// sync does what was asked for one CronJob.
-func (c *cronController[C, J]) sync(ctx context.Context, key string, asked cronAsk) error {
-	namespace, name, err := cache.SplitMetaNamespaceKey(key)
-	if err != nil || namespace == "" || name == "" {
-		return fmt.Errorf("reading the key %q of a CronJob: want namespace/name", key)
-	}
-	cached, exists, err := c.cached(key)
-	if err != nil {
-		return fmt.Errorf("reading CronJob %s from the cache: %w", key, err)
-	}
-	if !exists {
-		c.states.drop(key)
-		c.queue.Forget(key)
+const (
+	// unseenJobDelay is when a created Job is looked up if no watch event has shown it. That happens when it is deleted
+	// while the watch is down.
+	unseenJobDelay = 30 * time.Second
+	// maxSlack ranks CronJobs without startingDeadlineSeconds.
+	maxSlack = time.Hour
+)
+
+// These errors end a sync that has worked on a stale cache.
+var (
+	errOutdated = errors.New("the CronJob has changed") // the overlay now holds the current version
+	errDeleted  = errors.New("the CronJob was deleted") // a watch event follows
+)
+
+// cronSync is one sync of one CronJob.
+type cronSync[C, J apiObject] struct {
+	c     *Controller[C, J]
+	key   string
+	state *cronState[C]
+	cron  C                // the newest known version
+	facts *cronjob.CronJob // of cron
+	role  cronjob.Role
+}
+
+// sync decides what a CronJob needs, does it, writes the status and sets the next alarm.
+func (c *Controller[C, J]) sync(ctx context.Context, key string) error {
+	s := c.beginSync(key)
+	if s == nil {
+		c.states.Delete(key)
+		c.alarms.set(alarm{key: key})
 		return nil
 	}
-	s := &cronTurn[C, J]{c: c, key: key, state: c.states.of(key, cached.GetUID())}
-	s.cron = s.state.newest(cached)
-	if asked.Look || asked.Version != "" && isNewer(asked.Version, s.state.decided) {
-		if err := s.look(ctx, asked.Due); err != nil {
-			return err
-		}
+	err := s.decide(ctx)
+	if err == nil {
+		err = s.writeIfDue(ctx)
+		s.setAlarm()
 	}
-	if asked.Store {
-		return s.store(ctx)
+	switch {
+	case errors.Is(err, errOutdated):
+		c.queue.AddWithPriority(key, reconcile.Urgent, 0)
+	case !errors.Is(err, errDeleted):
+		return err
 	}
-	s.arm()
 	return nil
 }
 
-// isNewer reports whether one resource version of an object is later than another.
-func isNewer(version, than string) bool {
-	n, err := resourceversion.CompareResourceVersion(version, than)
-	return err != nil || n > 0
+// beginSync returns nil if the CronJob does not exist or is not Drover's to handle.
+func (c *Controller[C, J]) beginSync(key string) *cronSync[C, J] {
+	cached, exists := c.cached(key)
+	if !exists {
+		return nil
+	}
+	if old := c.states.Get(key); old != nil && old.uid != cached.GetUID() {
+		c.states.Delete(key)
+	}
+	state, created := c.states.Ensure(key, func() *cronState[C] { return &cronState[C]{uid: cached.GetUID()} })
+	if created && c.cfg.Marked {
+		state.since = c.clock.Now()
+	}
+	s := &cronSync[C, J]{c: c, key: key, state: state, cron: state.overlay.Newest(cached)}
+	s.facts = c.kind.facts(s.cron)
+	var handled bool
+	if s.role, handled = c.roleFor(s.facts, &state.memory); !handled {
+		return nil
+	}
+	return s
 }
 
-// cronTurn is one turn of one CronJob.
-type cronTurn[C, J apiObject] struct {
-	c     *cronController[C, J]
-	key   string
-	state *cronState[C]
-	cron  C // changes with every write
-}
-
-// facts returns what decisions look at of the CronJob.
-func (s *cronTurn[C, J]) facts() *cronjob.CronJob { return s.c.kind.facts(s.cron) }
-
-// look decides what the CronJob needs next, does it, and plans the next look.
-func (s *cronTurn[C, J]) look(ctx context.Context, due bool) error {
-	o, err := s.observe()
+// decide makes and carries out a plan, unless nothing has changed since the last one. Skipping it is more than an
+// optimization: after a schedule edit, the next decision may start a time that lies before the edit, as upstream does.
+// An observer starts nothing, and must check before each write that it does not disturb the built-in controller.
+func (s *cronSync[C, J]) decide(ctx context.Context) error {
+	state, now := s.state, s.c.clock.Now()
+	due := !state.wakeAt.IsZero() && !state.wakeAt.After(now)
+	if !state.stale.Swap(false) && !due && state.decided == s.cron.GetResourceVersion() && s.role != cronjob.Observer {
+		return nil
+	}
+	state.decided = "" // so that a retry decides again
+	o, err := s.observe(now)
 	if err != nil {
 		return err
 	}
-	o.Due = due
+	deleted := state.deletedJobs()
+	o.Due, o.Children = due, append(o.Children, deleted...)
 	plan := cronjob.Decide(o)
 	if len(plan.Because) > 0 {
 		s.c.log.Debug("Decided", "cronJob", s.key, "because", plan.Because)
 	}
-	out := s.act(ctx, plan)
-	if tidy := len(plan.Tidy) > 0; tidy && due && len(plan.Start) > 0 && !anyRefused(out.Start) {
-		plan.Tidy = nil // others may be waiting to start
-		s.c.queue.Tidy(s.key)
-	} else if tidy {
-		for _, d := range plan.Tidy {
-			out.Tidy = append(out.Tidy, s.delete(ctx, d))
+	if s.role == cronjob.Shared && len(plan.Start) > 0 {
+		// The cache may hide a release, after which the built-in controller can already have run and pruned this Job.
+		if err := s.refresh(ctx); err != nil {
+			return err
 		}
 	}
+	out := s.act(ctx, plan)
+	s.prune(ctx, &plan, &out)
 	out.At = s.c.clock.Now()
 	a := cronjob.Account(o, plan, out)
-	s.state.memory, s.state.decided = a.Memory, s.cron.GetResourceVersion()
-	s.state.afterStore = plan.AfterStore
-	for _, e := range plan.Events {
-		s.c.events.Event(s.cron, e.Type, e.Reason, e.Message)
+	if check := out.At.Add(unseenJobDelay); len(out.Start) > 0 && check.Before(a.Wake) {
+		a.Wake = check
 	}
-	for _, e := range a.Events {
+	state.commit(&a, len(deleted))
+	state.decided, state.afterWrite = s.cron.GetResourceVersion(), plan.AfterStore
+	for _, e := range slices.Concat(plan.Events, a.Events) {
 		s.c.events.Event(s.cron, e.Type, e.Reason, e.Message)
 	}
 	for _, skew := range a.Skew {
 		s.c.kind.observeSkew(skew)
 	}
-	if len(a.Because) > 0 {
-		s.c.log.Debug("Acted", "cronJob", s.key, "because", a.Because)
-	}
-	s.c.queue.LookAt(s.key, a.Wake, rankOf(o.CronJob))
 	return nil
 }
 
-// rankOf says who starts first of those that are due at the same time: who may be started late the least.
-func rankOf(c *cronjob.CronJob) time.Duration {
-	if d := c.Spec.StartingDeadline; d != nil {
-		return min(*d, noHurry)
-	}
-	return noHurry
-}
-
-const noHurry = time.Hour
-
-func anyRefused(starts []cronjob.StartOutcome) bool {
-	for _, s := range starts {
-		if apierrors.IsForbidden(s.Err) {
-			return true // by a quota, it may be, in which old Jobs take up the room
-		}
-	}
-	return false
-}
-
-func (s *cronTurn[C, J]) observe() (cronjob.Observed, error) {
-	found, err := s.c.jobs.ByIndex(jobsOfCronJob, string(s.cron.GetUID()))
+func (s *cronSync[C, J]) observe(now time.Time) (cronjob.Observed, error) {
+	c, state := s.c, s.state
+	found, err := c.jobs.ByIndex(jobsOfCronJob, string(state.uid))
 	if err != nil {
-		return cronjob.Observed{}, fmt.Errorf("reading the Jobs of CronJob %s from the cache: %w", s.key, err)
+		return cronjob.Observed{}, fmt.Errorf("listing cached Jobs: %w", err)
 	}
-	facts := s.facts()
-	if from := rulesSourceOf(facts); s.state.rules == nil || !from.equal(s.state.rulesFrom) {
-		s.state.rules, s.state.rulesFrom = cronjob.Read(facts, s.c.zones.load, s.c.cfg.Local), from
+	if from := rulesSourceOf(s.facts); state.rules == nil || !from.equal(state.rulesFrom) {
+		state.rules, state.rulesFrom = cronjob.ReadAs(s.role, s.facts, c.zones.load, c.cfg.Local), from
 	}
 	o := cronjob.Observed{
-		CronJob: facts, Rules: s.state.rules, Memory: s.state.memory, Now: s.c.clock.Now(), Awake: s.c.awakeSince(), Options: s.c.cfg.Options,
+		CronJob: s.facts, Rules: state.rules, Memory: state.memory, Now: now, Awake: *c.awake.Load(), Options: c.kind.options,
 		Children: make([]cronjob.Child, 0, len(found)),
 	}
+	if state.since.After(o.Awake) {
+		o.Awake = state.since
+	}
 	for _, j := range found {
-		if j := j.(J); j.GetNamespace() == s.cron.GetNamespace() {
-			o.Children = append(o.Children, s.c.kind.child(j))
+		if j := j.(J); j.GetNamespace() == s.facts.Namespace {
+			o.Children = append(o.Children, c.kind.child(j))
 		}
 	}
-	o.Children = append(o.Children, s.state.takeEnded()...)
 	return o, nil
 }
 
-// act carries a plan out but for its tidying up.
-func (s *cronTurn[C, J]) act(ctx context.Context, p cronjob.Plan) cronjob.Outcomes {
-	var out cronjob.Outcomes
-	for _, ref := range p.Check {
-		j, err := s.c.api.Job(ctx, s.cron.GetNamespace(), ref.Name)
-		if err == nil && j.GetUID() != ref.UID {
-			err = apierrors.NewNotFound(s.c.kind.jobs, ref.Name)
-		}
-		out.Check = append(out.Check, cronjob.CheckOutcome{Err: err})
-	}
-	for _, d := range p.Replace {
-		err := s.delete(ctx, d)
-		out.Replace = append(out.Replace, err)
-		if err != nil && !reconcile.IsGone(err) {
-			return out
-		}
-	}
-	for _, start := range p.Start {
-		r := s.start(ctx, start)
-		out.Start = append(out.Start, r)
-		if r.Err != nil && (r.Job == nil || r.Job.Controller != s.cron.GetUID()) {
-			break
-		}
-	}
-	return out
-}
-
-func (s *cronTurn[C, J]) delete(ctx context.Context, d cronjob.Deletion) error {
-	err := s.c.api.DeleteJobWithPods(ctx, s.cron.GetNamespace(), d.Name, d.UID)
-	if err == nil {
-		s.c.log.Debug("Deleted Job", "cronJob", s.key, "job", s.cron.GetNamespace()+"/"+d.Name, "uid", d.UID)
-	}
-	return err
-}
-
-// start creates a Job. Where its name is taken the answer says by whom.
-func (s *cronTurn[C, J]) start(ctx context.Context, start cronjob.Start) cronjob.StartOutcome {
-	s.state.beginStart(start.Name)
-	j, err := s.c.api.CreateJob(ctx, s.c.kind.jobFor(s.cron, start))
-	if s.state.endStart(start.Name, err == nil) {
-		s.c.queue.Look(s.key)
-	}
-	now := s.c.clock.Now()
+// refresh reads the CronJob from the API server, and returns errOutdated if that has a newer version.
+func (s *cronSync[C, J]) refresh(ctx context.Context) error {
+	live, err := s.c.api.CronJob(ctx, s.facts.Namespace, s.facts.Name)
 	switch {
-	case err == nil:
-		s.c.log.Debug("Created Job", "cronJob", s.key, "job", reconcile.KeyOf(j), "due", start.Due, "late", now.Sub(start.Due))
-	case apierrors.IsAlreadyExists(err):
-		var getErr error
-		if j, getErr = s.c.api.Job(ctx, s.cron.GetNamespace(), start.Name); getErr != nil {
-			return cronjob.StartOutcome{Err: errors.Join(err, fmt.Errorf("finding out whose it is: %w", getErr)), At: now}
-		}
-	default:
-		return cronjob.StartOutcome{Err: err, At: now}
+	case apierrors.IsNotFound(err), err == nil && live.GetUID() != s.state.uid:
+		return errDeleted
+	case err != nil:
+		return fmt.Errorf("reading the CronJob: %w", err)
+	case reconcile.IsAsNew(s.cron, live):
+		return nil
 	}
-	child := s.c.kind.child(j)
-	return cronjob.StartOutcome{Err: err, At: now, Job: &child}
+	live.SetManagedFields(nil)
+	s.state.overlay.RecordRead(live)
+	return errOutdated
+}
+
+// setAlarm plans the next sync. Of the CronJobs that are due at once, those with the shortest deadline start first.
+func (s *cronSync[C, J]) setAlarm() {
+	next := alarm{key: s.key, time: s.state.wakeAt, priority: reconcile.Urgent, slack: maxSlack}
+	if deadline := s.facts.Spec.StartingDeadline; deadline != nil {
+		next.slack = min(*deadline, maxSlack)
+	}
+	if s.role == cronjob.Observer {
+		next.priority = reconcile.Low
+	}
+	if at := s.state.writeAt; !at.IsZero() && (next.time.IsZero() || at.Before(next.time)) {
+		next.time = at // at the same priority: the next alarm is not set until this sync has run
+	}
+	s.c.alarms.set(next)
 }

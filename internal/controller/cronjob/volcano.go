@@ -4,7 +4,6 @@ package cronjob
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -24,38 +23,33 @@ import (
 	"github.com/drover-dev/drover/internal/kubeclient/volcano/client"
 )
 
-// VCCronJobController runs CronJobs of Volcano.
-type VCCronJobController = cronController[*batch.CronJob, *batch.Job]
-
-// NewVCCronJobController returns a controller that follows CronJobs of Volcano through vc and their Jobs through caches, and writes
-// through vc. It starts nothing.
-func NewVCCronJobController(cfg CronJobConfig, vc *client.Client, caches *informers.VolcanoCaches, events reconcile.EventSink, c clock.WithTicker, log *slog.Logger) (*VCCronJobController, error) {
+// NewVolcano returns a controller for Volcano CronJobs. It starts nothing.
+func NewVolcano(cfg Config, vc *client.Client, caches *informers.VolcanoCaches, events reconcile.EventSink, clk clock.WithTicker, log *slog.Logger) (*Controller[*batch.CronJob, *batch.Job], error) {
 	if err := cfg.Validate(); err != nil {
-		return nil, fmt.Errorf("configuring the controller of Volcano's CronJobs: %w", err)
+		return nil, fmt.Errorf("configuring the Volcano CronJob controller: %w", err)
 	}
-	cc := newCronController(volcanoCronKind(), cfg, vcCronClient{vc}, events, c, log)
+	c := newController(volcanoCronKind(), cfg, vcCronClient{vc}, events, clk, log)
 	var slim informers.CacheTransformer
 	crons := informers.InNamespaces(caches.Namespaces, func(namespace string) cache.SharedIndexInformer {
 		return client.NewInformer(vc.CronJobs(namespace), &batch.CronJob{}, informers.VolcanoResync, cache.Indexers{})
 	})
 	if err := crons.SetTransform(slim.Unmanaged); err != nil {
-		return nil, fmt.Errorf("keeping the caches small: %w", err)
+		return nil, fmt.Errorf("setting cache transforms: %w", err)
 	}
-	cc.run = func(ctx context.Context, running *sync.WaitGroup) {
+	c.runInformers = func(ctx context.Context, running *sync.WaitGroup) {
 		caches.Run(ctx, running)
 		running.Go(func() { informers.Follow(ctx, crons) })
 	}
-	return cc, cc.follow(crons, caches.Jobs)
+	return c, c.addHandlers(crons, caches.Jobs)
 }
 
-// volcanoCronKind is that of Volcano.
 func volcanoCronKind() cronKind[*batch.CronJob, *batch.Job] {
 	return cronKind[*batch.CronJob, *batch.Job]{
-		apiVersion: batch.GroupVersion.String(), crons: batch.GroupVersion.WithResource("cronjobs").GroupResource(), jobs: batch.GroupVersion.WithResource("jobs").GroupResource(),
-		queue: "cronvcjob", options: cronjob.VolcanoOptions(),
+		apiVersion: batch.GroupVersion.String(), jobs: batch.GroupVersion.WithResource("jobs").GroupResource(),
+		name: "cronvcjob", options: cronjob.VolcanoOptions(),
 		facts: cronjob.FromVolcano, child: cronjob.ChildFromVolcano, jobFor: cronjob.VolcanoJobFor,
 		withStatus: func(c *batch.CronJob, s cronjob.Status, annotations map[string]string) *batch.CronJob {
-			next := &batch.CronJob{ObjectMeta: c.ObjectMeta, Spec: c.Spec, Status: s.ToVolcano()}
+			next := &batch.CronJob{TypeMeta: c.TypeMeta, ObjectMeta: c.ObjectMeta, Spec: c.Spec, Status: s.ToVolcano()}
 			next.Annotations = annotations
 			return next
 		},
@@ -70,33 +64,26 @@ func (c vcCronClient) CronJob(ctx context.Context, namespace, name string) (*bat
 	return c.vc.CronJobs(namespace).Get(ctx, name, metav1.GetOptions{})
 }
 
-// StoreCronStatus writes the status first: it says what was started. Where a kind is defined by a CustomResourceDefinition, no
-// annotations are taken with it, so that the ledger needs a request of its own. If that one does not work the version that the first
-// has made is lost, and the next try meets a conflict and looks at what is stored.
+// StoreCronStatus needs two requests, because the status subresource of a custom resource ignores annotations. The status
+// goes first, since it prevents a second start.
 func (c vcCronClient) StoreCronStatus(ctx context.Context, before, after *batch.CronJob) (string, error) {
-	crons, version := c.vc.CronJobs(after.Namespace), after.ResourceVersion
+	crons := c.vc.CronJobs(after.Namespace)
+	from := batch.CronJob{ObjectMeta: before.ObjectMeta, Status: before.Status}
 	if !equality.Semantic.DeepEqual(before.Status, after.Status) {
-		body := &batch.CronJob{
-			TypeMeta:   metav1.TypeMeta{APIVersion: batch.GroupVersion.String(), Kind: "CronJob"},
-			ObjectMeta: after.ObjectMeta, Spec: after.Spec, Status: after.Status,
-		}
-		stored, err := crons.UpdateStatus(ctx, body, metav1.UpdateOptions{})
+		to := from
+		to.Status = after.Status
+		stored, err := crons.PatchChanges(ctx, &from, &to, "status")
 		if err != nil {
 			return "", err
 		}
-		version = stored.ResourceVersion
+		from.ResourceVersion = stored.ResourceVersion
 	}
-	ledger := after.Annotations[cronjob.LedgerAnnotation]
-	if before.Annotations[cronjob.LedgerAnnotation] == ledger {
-		return version, nil
+	if before.Annotations[cronjob.LedgerAnnotation] == after.Annotations[cronjob.LedgerAnnotation] {
+		return from.ResourceVersion, nil
 	}
-	patch, err := json.Marshal(map[string]any{"metadata": map[string]any{
-		"resourceVersion": version, "uid": after.UID, "annotations": map[string]string{cronjob.LedgerAnnotation: ledger},
-	}})
-	if err != nil {
-		return "", fmt.Errorf("writing the ledger: %w", err)
-	}
-	stored, err := crons.Patch(ctx, after.Name, types.MergePatchType, patch, metav1.PatchOptions{})
+	to := from
+	to.Annotations = after.Annotations
+	stored, err := crons.PatchChanges(ctx, &from, &to)
 	if err != nil {
 		return "", err
 	}

@@ -62,20 +62,18 @@ func TestACronJobOfVolcanoStartsAJobWhenItIsDue(t *testing.T) {
 		ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "c", UID: "cron", ResourceVersion: "1", CreationTimestamp: metav1.NewTime(reconciletest.Start)},
 		Spec:       batch.CronJobSpec{Schedule: "* * * * *", JobTemplate: batch.JobTemplateSpec{Spec: batch.JobSpec{MinAvailable: 1}}},
 	}}
-	c := newCronController(volcanoCronKind(), CronJobConfig{}, api, noEvents{}, clock, slog.New(slog.DiscardHandler))
+	c := newController(volcanoCronKind(), Config{}, api, noEvents{}, clock, slog.New(slog.DiscardHandler))
 	defer c.queue.ShutDown()
 	c.crons, c.jobs = cache.NewIndexer(cache.MetaNamespaceKeyFunc, cache.Indexers{}), cache.NewIndexer(cache.MetaNamespaceKeyFunc, volcanoCronKind().indexers())
 	reconciletest.Must(t, c.crons.Add(api.cron))
-	c.cronAdded(api.cron)
-	reconciletest.Must(t, c.sync(t.Context(), "ns/c", cronAsk{Look: true}))
+	c.enqueue(api.cron)
+	reconciletest.Must(t, c.sync(t.Context(), "ns/c"))
 	if len(api.jobs) > 0 {
 		t.Fatalf("%s is started before it is due", api.jobs[0].Name)
 	}
 	due := reconciletest.Start.Truncate(time.Minute).Add(time.Minute)
 	clock.SetTime(due)
-	reconciletest.Must(t, c.sync(t.Context(), "ns/c", cronAsk{Look: true, Due: true}))
-	reconciletest.Must(t, c.sync(t.Context(), "ns/c", cronAsk{Look: true}))
-	reconciletest.Must(t, c.sync(t.Context(), "ns/c", cronAsk{Store: true}))
+	reconciletest.Must(t, c.sync(t.Context(), "ns/c"))
 	if len(api.jobs) != 1 || api.jobs[0].Name != cronjob.JobName("c", due) {
 		t.Fatalf("Jobs %v", api.jobs)
 	}
@@ -93,9 +91,9 @@ func TestACronJobOfVolcanoStartsAJobWhenItIsDue(t *testing.T) {
 	done := api.jobs[0].DeepCopy()
 	done.Status.State = batch.JobState{Phase: batch.Completed, LastTransitionTime: metav1.NewTime(due.Add(20 * time.Second))}
 	reconciletest.Must(t, c.jobs.Add(done))
+	c.enqueueOwner(done)
 	clock.SetTime(due.Add(20 * time.Second))
-	reconciletest.Must(t, c.sync(t.Context(), "ns/c", cronAsk{Look: true}))
-	reconciletest.Must(t, c.sync(t.Context(), "ns/c", cronAsk{Store: true}))
+	reconciletest.Must(t, c.sync(t.Context(), "ns/c"))
 	if s := api.cron.Status; len(s.Active) != 0 || !s.LastSuccessfulTime.Time.Equal(due.Add(20*time.Second)) {
 		t.Errorf("status %+v", s)
 	}
@@ -142,9 +140,9 @@ func TestTheLedgerOfACronJobOfVolcanoIsARequestOfItsOwn(t *testing.T) {
 		version string
 	}{
 		"nothing": {with(false, false), nil, "7"},
-		"status":  {with(true, false), []string{"PUT status on 7"}, "71"},
+		"status":  {with(true, false), []string{"PATCH status on 7"}, "71"},
 		"ledger":  {with(false, true), []string{"PATCH c on 7"}, "71"},
-		"both":    {with(true, true), []string{"PUT status on 7", "PATCH c on 71"}, "711"},
+		"both":    {with(true, true), []string{"PATCH status on 7", "PATCH c on 71"}, "711"},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {

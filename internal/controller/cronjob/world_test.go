@@ -18,6 +18,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/client-go/tools/cache"
 	clocktesting "k8s.io/utils/clock/testing"
 	"k8s.io/utils/ptr"
@@ -35,23 +36,25 @@ type cronWorld struct {
 	t       *testing.T
 	cluster *simulate.Cluster
 	clock   *clocktesting.FakeClock
-	cfg     CronJobConfig
+	cfg     Config
 
-	c         *CronJobController
+	c         *Controller[*batchv1.CronJob, *batchv1.Job]
 	cronCache cache.Indexer
 	jobCache  cache.Indexer
 	seenCrons int64
 	seenJobs  int64
 	alive     time.Time // when the controller last looked at the clock
 
+	optedIn sets.Set[string]
+
 	requests []string
 	events   []string
 	turns    int
 	crashes  int
-	errors   []error
+	retries  *alarms // stands in for the runner's backoff
 }
 
-func newCronWorld(t *testing.T, cfg CronJobConfig) *cronWorld {
+func newCronWorld(t *testing.T, cfg Config) *cronWorld {
 	t.Helper()
 	w := &cronWorld{t: t, cluster: simulate.New(reconciletest.Start), clock: clocktesting.NewFakeClock(reconciletest.Start), cfg: cfg}
 	w.cluster.Fault = func(request string) simulate.Fault {
@@ -68,10 +71,12 @@ func (w *cronWorld) start() {
 	if w.c != nil {
 		w.c.queue.ShutDown()
 	}
-	w.c = newCronJobController(w.cfg, simulatedCronAPI{w.cluster}, w, w.clock, slog.New(slog.DiscardHandler))
+	w.c = newController(batchCronKind(), w.cfg, simulatedCronAPI{w.cluster}, w, w.clock, slog.New(slog.DiscardHandler))
+	w.retries = newAlarms()
 	w.cronCache = cache.NewIndexer(cache.MetaNamespaceKeyFunc, cache.Indexers{})
-	w.jobCache = cache.NewIndexer(cache.MetaNamespaceKeyFunc, cronIndexers)
+	w.jobCache = cache.NewIndexer(cache.MetaNamespaceKeyFunc, batchCronKind().indexers())
 	w.c.crons, w.c.jobs = w.cronCache, w.jobCache
+	w.c.setOptedIn(w.optedIn)
 	w.seenCrons, w.seenJobs = w.cluster.Version(), w.cluster.Version()
 	for _, j := range w.cluster.Jobs() {
 		reconciletest.Must(w.t, w.jobCache.Add(slimmed(j)))
@@ -80,10 +85,10 @@ func (w *cronWorld) start() {
 		reconciletest.Must(w.t, w.cronCache.Add(cron))
 	}
 	for _, cron := range w.cluster.CronJobs() {
-		w.c.cronAdded(cron)
+		w.c.enqueue(cron)
 	}
 	for _, j := range w.cluster.Jobs() {
-		w.c.childAdded(slimmed(j))
+		w.c.enqueueOwner(slimmed(j))
 	}
 	w.alive = w.clock.Now()
 }
@@ -115,13 +120,13 @@ func (w *cronWorld) tellCrons(n int) {
 		switch {
 		case ch.Deleted:
 			reconciletest.Must(w.t, w.cronCache.Delete(cron))
-			w.c.cronDeleted(cron)
+			w.c.enqueue(cron)
 		case exists:
 			reconciletest.Must(w.t, w.cronCache.Update(cron))
 			w.c.cronUpdated(before.(*batchv1.CronJob), cron)
 		default:
 			reconciletest.Must(w.t, w.cronCache.Add(cron))
-			w.c.cronAdded(cron)
+			w.c.enqueue(cron)
 		}
 	}
 }
@@ -147,7 +152,7 @@ func (w *cronWorld) tellJobs(n int) {
 			w.c.childUpdated(before.(*batchv1.Job), j)
 		default:
 			reconciletest.Must(w.t, w.jobCache.Add(j))
-			w.c.childAdded(j)
+			w.c.enqueueOwner(j)
 		}
 	}
 }
@@ -155,12 +160,12 @@ func (w *cronWorld) tellJobs(n int) {
 // relist lets both watches break off and begin again: what has happened meanwhile is told as the difference that it has made.
 func (w *cronWorld) relist() {
 	w.seenCrons, w.seenJobs = w.cluster.Version(), w.cluster.Version()
-	relist(w.t, w.cronCache, w.cluster.CronJobs(), w.c.cronAdded, w.c.cronUpdated, w.c.cronDeleted)
+	relist(w.t, w.cronCache, w.cluster.CronJobs(), w.c.enqueue, w.c.cronUpdated, w.c.enqueue)
 	var jobs []*batchv1.Job
 	for _, j := range w.cluster.Jobs() {
 		jobs = append(jobs, slimmed(j))
 	}
-	relist(w.t, w.jobCache, jobs, w.c.childAdded, w.c.childUpdated, w.c.childDeleted)
+	relist(w.t, w.jobCache, jobs, w.c.enqueueOwner, w.c.childUpdated, w.c.childDeleted)
 }
 
 func relist[T apiObject](t *testing.T, cached cache.Indexer, listed []T, added func(T), updated func(before, after T), deleted func(T)) {
@@ -205,12 +210,32 @@ func (w *cronWorld) tick() {
 		w.c.noticeJump(w.alive, now)
 	}
 	w.alive = now
-	w.c.advance(now)
+	w.fireAlarms()
+}
+
+// fireAlarms enqueues the keys that are due, and returns the time of the next alarm or retry.
+func (w *cronWorld) fireAlarms() time.Time {
+	next, retry := w.c.alarms.fire(w.clock.Now(), w.c.queue), w.retries.fire(w.clock.Now(), w.c.queue)
+	if next.IsZero() || !retry.IsZero() && retry.Before(next) {
+		return retry
+	}
+	return next
+}
+
+// failNext makes the next request of that type fail.
+func (w *cronWorld) failNext(failing string, fault simulate.Fault) {
+	w.cluster.Fault = func(request string) simulate.Fault {
+		w.requests = append(w.requests, request)
+		if request != failing {
+			return simulate.None
+		}
+		failing = ""
+		return fault
+	}
 }
 
 func (w *cronWorld) turn() {
 	key, _ := w.c.queue.Get()
-	asked := w.c.queue.Take(key)
 	queue := w.c.queue
 	defer queue.Done(key)
 	defer func() {
@@ -223,9 +248,8 @@ func (w *cronWorld) turn() {
 		}
 	}()
 	w.turns++
-	if err := w.c.sync(context.Background(), key, asked); err != nil {
-		w.errors = append(w.errors, err)
-		w.c.queue.LookAt(key, w.clock.Now().Add(turnRetry), 0)
+	if err := w.c.sync(context.Background(), key); err != nil {
+		w.retries.set(alarm{key: key, time: w.clock.Now().Add(time.Second)})
 	}
 }
 
@@ -248,7 +272,7 @@ func (w *cronWorld) pass(d time.Duration) {
 	end := w.clock.Now().Add(d)
 	for {
 		w.settle()
-		next := w.c.advance(w.clock.Now())
+		next := w.fireAlarms()
 		if next.IsZero() || next.After(end) {
 			break
 		}
@@ -302,7 +326,11 @@ func (w *cronWorld) history(name string) []string {
 		if t.Count > 1 {
 			line += fmt.Sprintf("-%s (%d)", t.Through.Format("15:04:05"), t.Count)
 		}
-		lines = append(lines, line+" "+t.String())
+		line += " " + t.String()
+		if t.Inferred {
+			line += " (inferred)"
+		}
+		lines = append(lines, line)
 	}
 	return lines
 }
@@ -326,8 +354,8 @@ func (w *cronWorld) checkInvariants() {
 	if v := w.cluster.Violations(); len(v) > 0 {
 		w.t.Errorf("violated:\n  %s", strings.Join(v, "\n  "))
 	}
-	for _, err := range w.errors {
-		w.t.Errorf("a turn went wrong: %v", err)
+	for key := range w.retries.byKey {
+		w.t.Errorf("the sync of %s is still failing", key)
 	}
 }
 

@@ -3,7 +3,6 @@
 package cronjob
 
 import (
-	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -20,6 +19,15 @@ type Outcomes struct {
 	Start   []StartOutcome
 	Tidy    []error // nil: deleted
 	At      time.Time
+	// Classify interprets the errors above. It is not called for nil errors.
+	Classify func(error) ErrorClass
+}
+
+// ErrorClass is what an API error reveals about its request. The zero value means that the outcome is unknown.
+type ErrorClass struct {
+	Rejected  bool // nothing was stored
+	Transient bool // the same request may succeed shortly
+	Gone      bool // the object no longer exists under that UID
 }
 
 // CheckOutcome is the answer to the question for an active Job.
@@ -44,12 +52,14 @@ type Accounting struct {
 	Skew   []time.Duration // from due time to creation, one for each Job created: observe SkewMetric
 	Wake   time.Time       // when to decide again, in place of the plan's
 
-	Because []string
+	Summary Summary
+	// Missed and Skipped count the scheduled times that this plan gave up, through a fault and by the concurrency policy.
+	Missed, Skipped int
 }
 
 // Account returns what a plan has come to. It must be called for every plan, also for one without actions.
 func Account(o Observed, p Plan, out Outcomes) Accounting {
-	a := account{o: o, p: p, m: p.next, ledger: p.ledger.clone(), at: out.At}
+	a := account{o: o, p: p, m: p.next, ledger: p.ledger.clone(), at: out.At, classify: out.Classify}
 	a.out.Wake = p.Wake
 	if a.at.IsZero() {
 		a.at = o.Now
@@ -59,6 +69,9 @@ func Account(o Observed, p Plan, out Outcomes) Accounting {
 	if a.replaced(out.Replace) {
 		a.started(out)
 	}
+	lost := a.ledger.losses(o.Rules)
+	a.out.Missed, a.out.Skipped = max(0, lost.missed-p.lost.missed), max(0, lost.skipped-p.lost.skipped)
+	a.out.Summary = summarize(o, a.m.pending.Apply(o.CronJob.Status), &a.ledger)
 	a.ledger.trim(max(o.Options.LedgerSize, minLedger))
 	a.m.ledger = a.ledger.Encode(o.CronJob.UID)
 	a.m.bare = a.ledger.bare(o.CronJob)
@@ -80,6 +93,8 @@ type account struct {
 	ledger Ledger
 	at     time.Time
 	out    Accounting
+
+	classify func(error) ErrorClass
 }
 
 func (a *account) tell(t Topic, args ...any) {
@@ -145,7 +160,7 @@ func (a *account) deleted(del Deletion, err error) bool {
 	switch {
 	case err == nil:
 		a.tell(Deleted, del.Name)
-	case !apierrors.IsNotFound(err) && !apierrors.IsConflict(err): // a conflict: another Job of that name
+	case !a.classify(err).Gone:
 		a.tell(FailedDelete, err)
 		return false
 	}
@@ -200,7 +215,7 @@ func (a *account) start(s Start, r StartOutcome, tidied []error) bool {
 	case apierrors.HasStatusCause(r.Err, corev1.NamespaceTerminatingCause):
 		a.failed(s.Due, "the namespace is being deleted", r.Err)
 		return false
-	case isQuota(r.Err) && slices.Contains(tidied, nil):
+	case a.isDenied(r.Err) && slices.Contains(tidied, nil):
 		// Old Jobs were in the way, and are gone by now.
 		//
 		// Differs: upstream deletes them before it starts anything.
@@ -210,32 +225,19 @@ func (a *account) start(s Start, r StartOutcome, tidied []error) bool {
 	}
 	a.tell(FailedCreate, r.Err)
 	a.failed(s.Due, r.Err.Error(), r.Err)
-	if !isRefusal(r.Err) {
+	if !a.classify(r.Err).Rejected {
 		a.m.unsure = a.at.Add(a.o.Options.CacheLag)
 	}
 	return false
 }
 
-// Codes of HTTP.
-const (
-	codeForbidden      = 403
-	codeRequestTimeout = 408
-)
-
-// isRefusal reports whether the API server has certainly not carried out the request that it answered with err.
-func isRefusal(err error) bool {
-	var status apierrors.APIStatus
-	if !errors.As(err, &status) {
+// isDenied reports whether a request will keep failing until a quota, a policy or the CronJob changes.
+func (a *account) isDenied(err error) bool {
+	if err == nil {
 		return false
 	}
-	code := status.Status().Code
-	return code >= 400 && code < 500 && code != codeRequestTimeout
-}
-
-// isQuota reports whether the API server refused an object for the number of those that exist.
-func isQuota(err error) bool {
-	var status apierrors.APIStatus
-	return errors.As(err, &status) && status.Status().Code == codeForbidden
+	class := a.classify(err)
+	return class.Rejected && !class.Transient
 }
 
 // exists accounts for a Job whose name is taken: by itself, if an earlier answer was lost, or by a stranger.
@@ -296,7 +298,7 @@ func (a *account) failed(due time.Time, why string, err error) {
 	}
 	a.note(due, why)
 	bound := a.o.Options.RetryOutage
-	if isRefusal(err) {
+	if a.isDenied(err) {
 		bound = a.o.Options.RetryMax
 	}
 	a.m.failedDue, a.m.retryAt = due.UTC(), a.at.Add(backOff(a.o.Options.RetryBase, a.m.failures, bound))

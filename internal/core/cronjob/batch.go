@@ -43,8 +43,19 @@ func FromBatch(c *batchv1.CronJob) *CronJob {
 		out.Spec.Concurrency = Replace
 	default: // Allow
 	}
+	if IsAdopted(c) {
+		// A mistyped value suspends: whoever set it meant to stop the runs.
+		value, set := c.Annotations[AnnotationSuspend]
+		out.Adopted, out.Spec.Suspend = true, set && value != "false"
+	}
 	out.Spec.StartingDeadline = deadlineOf(c.Spec.StartingDeadlineSeconds)
 	return out
+}
+
+// IsAdopted reports whether a CronJob has been handed to Drover: spec.suspend stops the built-in controller, and
+// AnnotationScheduledBy asks Drover to schedule it anyway.
+func IsAdopted(c *batchv1.CronJob) bool {
+	return c.Spec.Suspend != nil && *c.Spec.Suspend && c.Annotations[AnnotationScheduledBy] == ScheduledByDrover
 }
 
 func deadlineOf(seconds *int64) *time.Duration {

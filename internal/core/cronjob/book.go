@@ -36,7 +36,13 @@ func (d *decision) readLedger() {
 		d.ledger.Generation = c.Generation
 		if c.Generation > 1 {
 			d.ledger.Floor = d.o.Now // it may have been edited unseen
+			if c.Adopted {
+				d.ledger.Floor = d.o.Now.Add(-d.o.Options.Grace) // keep a run that fell due during the handover
+			}
 		}
+	}
+	if d.r.role == Observer && c.Generation > 1 {
+		d.restartLedger() // the schedule may have been a different one until now
 	}
 	for _, child := range d.sorted { // the Jobs of before are a beginning
 		if child.scheduledBy(c.Name) && !child.Due.After(d.ledger.Until) {
@@ -166,6 +172,7 @@ func (d *decision) bookTo(until time.Time) {
 		}
 		outcome, detail := d.classify(run.Last)
 		l.add(run, outcome, detail)
+		l.Ticks[len(l.Ticks)-1].Inferred = d.r.role == Observer && outcome != Unobserved
 		from = run.Last
 		l.Until = run.Last
 	}
@@ -226,6 +233,8 @@ func (d *decision) resumed() time.Time {
 // classify returns what became of a due time that has passed.
 func (d *decision) classify(due time.Time) (outcome Outcome, detail string) {
 	switch {
+	case d.r.role == Observer:
+		return d.inferCause(due)
 	case !due.After(d.status.LastSchedule):
 		return SkippedElsewhere, ""
 	case !due.After(d.resumed()):
@@ -238,12 +247,20 @@ func (d *decision) classify(due time.Time) (outcome Outcome, detail string) {
 		}
 		return MissedLate, "" // the newest is picked out by settleWaiting
 	}
-	for _, c := range d.blockers() {
-		if !due.Before(c.Created) && (c.Ended.IsZero() || due.Before(c.Ended)) {
-			return d.queued(due, SkippedActive), c.Name
-		}
+	if name := d.blockerAt(due); name != "" {
+		return d.queued(due, SkippedActive), name
 	}
 	return d.queued(due, MissedAway), ""
+}
+
+// blockerAt returns the name of a Job that was active at a scheduled time under Forbid, or "".
+func (d *decision) blockerAt(due time.Time) string {
+	for _, c := range d.blockers() {
+		if !due.Before(c.Created) && (c.Ended.IsZero() || due.Before(c.Ended)) {
+			return c.Name
+		}
+	}
+	return ""
 }
 
 // queued returns Waiting for a missed due time that is to be caught up in its turn, and else the outcome it has.

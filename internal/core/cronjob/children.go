@@ -27,7 +27,7 @@ func (d *decision) tidy() {
 		}
 		var jobs []*Child
 		for _, c := range d.sorted {
-			if c.Result == class.result && !c.Deleting {
+			if c.Result == class.result && !c.Deleting && (!c.Terminated || !d.o.CronJob.Spec.KeepTerminated) {
 				jobs = append(jobs, c)
 			}
 		}
@@ -85,7 +85,7 @@ func (d *decision) reap() {
 		listed := lists(d.status.Active, c.UID)
 		switch {
 		case d.isOurStart(c):
-			d.adopt(c)
+			d.recoverStart(c)
 		case !listed && d.isLateSighting(c):
 			if !c.finished() {
 				d.list(reference(d.o, c))
@@ -104,11 +104,11 @@ func (d *decision) reap() {
 			d.status.LastSuccess = c.Ended
 		}
 		d.noteResult(c)
-		if d.isUnstored(c) && (c.finished() || c.Deleting) {
-			d.m.rush = true // others may delete it before long
-		}
 	}
 	d.reapMissing()
+	if d.r.role == Shared {
+		d.inferResults()
+	}
 }
 
 // isOurStart reports whether c was started for a due time that the status does not know of: the process that did it ended, or its
@@ -127,10 +127,10 @@ func (d *decision) isLateSighting(c *Child) bool {
 	return t != nil && t.Outcome != Started && t.Outcome != SkippedElsewhere
 }
 
-// adopt takes such a Job into the status.
+// recoverStart takes such a Job into the status.
 //
 // Differs: upstream reports an unexpected Job first, and takes it in when it tries to create it a second time.
-func (d *decision) adopt(c *Child) {
+func (d *decision) recoverStart(c *Child) {
 	d.because("%s was started for %s and is not in the status yet", c.Name, told(c.Due))
 	d.bookTo(earlier(d.now, c.Due.Add(-1)))
 	if !c.finished() {
@@ -201,8 +201,8 @@ func (d *decision) noteResult(c *Child) {
 	if !c.finished() || !c.scheduledBy(d.o.CronJob.Name) {
 		return
 	}
-	if t := d.ledger.find(c.Due); t != nil && t.Outcome == Started && t.Result == Running {
-		t.Result, t.Took = c.Result, c.took()
+	if t := d.ledger.find(c.Due); t != nil && t.Outcome == Started && (t.Result == Running || t.Result == Gone || t.Inferred) {
+		t.Result, t.Took, t.Inferred = c.Result, c.took(), false
 	}
 }
 

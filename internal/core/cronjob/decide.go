@@ -35,6 +35,7 @@ type Plan struct {
 
 	next   Memory // what to remember, as far as it does not depend on how the actions go
 	ledger Ledger // likewise
+	lost   losses // in the ledger before this plan
 }
 
 // Deletion asks for a Job to be deleted with background propagation, on condition that it still has that UID.
@@ -63,8 +64,15 @@ const manyMissed = 100
 // memory that a plan has produced gives an empty plan, until plan.Wake.
 func Decide(o Observed) Plan {
 	d := begin(o)
+	d.reportAnnotations()
+	if d.r.role == Observer {
+		d.observe()
+		return d.result()
+	}
 	d.noticeEdit()
-	d.tidy()
+	if d.r.role == Sole {
+		d.tidy()
+	}
 	d.reap()
 	if d.mayStart() {
 		d.book()
@@ -97,12 +105,14 @@ type decision struct {
 func begin(o Observed) *decision {
 	d := &decision{o: o, r: o.Rules, m: o.Memory, now: o.Now.Add(-o.Rules.offset)}
 	d.m.rules = o.Rules
-	d.m.rush = false
+	d.m.hold = false
 	d.m.pending = o.Memory.pending.beyond(o.CronJob.Status)
 	d.status = d.m.pending.Apply(o.CronJob.Status)
 	d.sortChildren()
 	d.readLedger()
 	d.m.witness = later(d.m.witness, o.CronJob.Status.LastSchedule)
+	d.plan.lost = d.ledger.losses(d.r)
+	d.handOver()
 	d.booked = d.ledger.Until
 	return d
 }
@@ -155,6 +165,9 @@ func (d *decision) because(format string, args ...any) {
 }
 
 func (d *decision) tell(t Topic, args ...any) {
+	if d.r.role == Shared && (t == SawCompletedJob || t == MissingJob || t == UnexpectedJob || t == UnknownTimeZone) {
+		return // the built-in controller emits these for suspended CronJobs too
+	}
 	d.plan.Events = d.o.Options.Wording.add(d.plan.Events, t, args...)
 }
 
@@ -168,6 +181,19 @@ func (d *decision) wake(at time.Time) {
 	}
 }
 
+// rulesChanged reports whether problems with the rules have yet to be reported.
+func (d *decision) rulesChanged() bool {
+	return d.o.Memory.rules == nil || !d.o.Memory.rules.saysTheSame(d.r)
+}
+
+func (d *decision) reportAnnotations() {
+	if d.rulesChanged() && !d.o.CronJob.Deleting {
+		for _, err := range d.r.badNotes {
+			d.tell(BadAnnotation, err)
+		}
+	}
+}
+
 // mayStart reports whether Jobs may be started at all, and says why not.
 func (d *decision) mayStart() bool {
 	c, r := d.o.CronJob, d.r
@@ -176,12 +202,7 @@ func (d *decision) mayStart() bool {
 		return false
 	}
 	before := d.o.Memory.rules
-	news := before == nil || !before.saysTheSame(r)
-	if news {
-		for _, err := range r.badNotes {
-			d.tell(BadAnnotation, err)
-		}
-	}
+	news := d.rulesChanged()
 	if r.zoneErr != nil {
 		if news {
 			d.tell(UnknownTimeZone, *c.Spec.TimeZone, r.zoneErr)

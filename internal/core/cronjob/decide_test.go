@@ -102,7 +102,7 @@ func short(t time.Time) string {
 
 // succeed answers that everything has worked, and that Jobs asked for exist.
 func succeed(p Plan) Outcomes {
-	var out Outcomes
+	out := Outcomes{Classify: classify}
 	for range p.Check {
 		out.Check = append(out.Check, CheckOutcome{})
 	}
@@ -199,41 +199,41 @@ func TestDecisions(t *testing.T) {
 			situation{cron: newCronJob(hourly), now: "2016-05-19 11:00:01"},
 			turn{
 				Start: []string{due11.Name}, Events: []string{made + due11.Name}, Wake: "59m59s",
-				Active: []string{due11.Name}, LastSchedule: "05-19 11:00:00", Write: Soon,
+				Active: []string{due11.Name}, LastSchedule: "05-19 11:00:00", Write: AtOnce,
 			},
 		},
 		"never ran, is time, Forbid": {
 			situation{cron: newCronJob(hourly, policy(batchv1.ForbidConcurrent)), now: "2016-05-19 11:00:01"},
 			turn{
 				Start: []string{due11.Name}, Events: []string{made + due11.Name}, Wake: "59m59s",
-				Active: []string{due11.Name}, LastSchedule: "05-19 11:00:00", Write: Soon,
+				Active: []string{due11.Name}, LastSchedule: "05-19 11:00:00", Write: AtOnce,
 			},
 		},
 		"never ran, is time, Replace": {
 			situation{cron: newCronJob(hourly, policy(batchv1.ReplaceConcurrent)), now: "2016-05-19 11:00:01"},
 			turn{
 				Start: []string{due11.Name}, Events: []string{made + due11.Name}, Wake: "59m59s",
-				Active: []string{due11.Name}, LastSchedule: "05-19 11:00:00", Write: Soon,
+				Active: []string{due11.Name}, LastSchedule: "05-19 11:00:00", Write: AtOnce,
 			},
 		},
 		"at the very instant": {
 			situation{cron: newCronJob(hourly), now: "2016-05-19 11:00:00"},
 			turn{
 				Start: []string{due11.Name}, Events: []string{made + due11.Name}, Wake: "1h0m0s",
-				Active: []string{due11.Name}, LastSchedule: "05-19 11:00:00", Write: Soon,
+				Active: []string{due11.Name}, LastSchedule: "05-19 11:00:00", Write: AtOnce,
 			},
 		},
 		"is time in another zone": {
 			situation{cron: newCronJob("0 20 * * *", inZone("Asia/Tokyo")), now: "2016-05-19 11:00:01"},
 			turn{
 				Start: []string{due11.Name}, Events: []string{made + due11.Name}, Wake: "23h59m59s",
-				Active: []string{due11.Name}, LastSchedule: "05-19 11:00:00", Write: Soon,
+				Active: []string{due11.Name}, LastSchedule: "05-19 11:00:00", Write: AtOnce,
 			},
 		},
 		"a zone in the schedule outdoes timeZone": {
 			situation{cron: newCronJob("TZ=Asia/Tokyo 0 20 * * *", inZone("Europe/Berlin")), now: "2016-05-19 11:00:01"},
 			turn{
-				Start: []string{due11.Name}, Wake: "23h59m59s", Active: []string{due11.Name}, LastSchedule: "05-19 11:00:00", Write: Soon,
+				Start: []string{due11.Name}, Wake: "23h59m59s", Active: []string{due11.Name}, LastSchedule: "05-19 11:00:00", Write: AtOnce,
 				Events: []string{
 					`Warning UnsupportedSchedule: CRON_TZ or TZ used in schedule "TZ=Asia/Tokyo 0 20 * * *" is not officially supported, see https://kubernetes.io/docs/concepts/workloads/controllers/cron-jobs/ for more details`,
 					made + due11.Name,
@@ -247,7 +247,7 @@ func TestDecisions(t *testing.T) {
 			},
 			turn{
 				Start: []string{due11.Name}, Events: []string{saw + due10.Name + ", condition: Complete", made + due11.Name}, Wake: "59m59s",
-				Active: []string{due11.Name}, LastSchedule: "05-19 11:00:00", LastSuccess: "05-19 10:10:00", Write: Soon,
+				Active: []string{due11.Name}, LastSchedule: "05-19 11:00:00", LastSuccess: "05-19 10:10:00", Write: AtOnce,
 			},
 		},
 		"still active, not time": {
@@ -258,7 +258,7 @@ func TestDecisions(t *testing.T) {
 			situation{cron: newCronJob(hourly, last("2016-05-19 10:00:00"), listing(due10)), children: []Child{due10}, now: "2016-05-19 11:00:01"},
 			turn{
 				Start: []string{due11.Name}, Events: []string{made + due11.Name}, Wake: "59m59s",
-				Active: []string{due10.Name, due11.Name}, LastSchedule: "05-19 11:00:00", Write: Soon,
+				Active: []string{due10.Name, due11.Name}, LastSchedule: "05-19 11:00:00", Write: AtOnce,
 			},
 		},
 		"still active, is time, Forbid": {
@@ -275,7 +275,7 @@ func TestDecisions(t *testing.T) {
 			},
 			turn{
 				Replace: []string{due10.Name}, Start: []string{due11.Name}, Events: []string{removed + due10.Name, made + due11.Name},
-				Wake: "59m59s", Active: []string{due11.Name}, LastSchedule: "05-19 11:00:00", Write: Soon,
+				Wake: "59m59s", Active: []string{due11.Name}, LastSchedule: "05-19 11:00:00", Write: AtOnce,
 			},
 		},
 		"still active, Replace, the delete fails: nothing is started": {
@@ -297,7 +297,7 @@ func TestDecisions(t *testing.T) {
 			},
 			turn{
 				Replace: []string{due10.Name}, Start: []string{due11.Name}, Events: []string{made + due11.Name},
-				Wake: "59m59s", Active: []string{due11.Name}, LastSchedule: "05-19 11:00:00", Write: Soon,
+				Wake: "59m59s", Active: []string{due11.Name}, LastSchedule: "05-19 11:00:00", Write: AtOnce,
 			},
 		},
 		"this run is done, and the clock went back": {
@@ -318,7 +318,7 @@ func TestDecisions(t *testing.T) {
 				cron: newCronJob(hourly, suspended(true), last("2016-05-19 10:00:00"), listing(due10)), now: "2016-05-19 11:00:01",
 				children: []Child{job("2016-05-19 10:00:00", ended(Failed, "2016-05-19 10:10:00"))},
 			},
-			turn{Events: []string{saw + due10.Name + ", condition: Failed"}, LastSchedule: "05-19 10:00:00", Write: Soon},
+			turn{Events: []string{saw + due10.Name + ", condition: Failed"}, LastSchedule: "05-19 10:00:00", Write: AtOnce},
 		},
 		"being deleted, and a Job has ended": {
 			situation{
@@ -328,7 +328,7 @@ func TestDecisions(t *testing.T) {
 				now: "2016-05-19 11:00:01", children: []Child{job("2016-05-19 10:00:00", ended(Complete, "2016-05-19 10:10:00"))},
 			},
 			turn{
-				Events: []string{saw + due10.Name + ", condition: Complete"}, LastSchedule: "05-19 10:00:00", LastSuccess: "05-19 10:10:00", Write: Soon,
+				Events: []string{saw + due10.Name + ", condition: Complete"}, LastSchedule: "05-19 10:00:00", LastSuccess: "05-19 10:10:00", Write: AtOnce,
 			},
 		},
 		"invalid schedule": {
@@ -360,7 +360,7 @@ func TestDecisions(t *testing.T) {
 			situation{cron: newCronJob(hourly, deadline(10)), now: "2016-05-19 11:00:10"},
 			turn{
 				Start: []string{due11.Name}, Events: []string{made + due11.Name}, Wake: "59m50s",
-				Active: []string{due11.Name}, LastSchedule: "05-19 11:00:00", Write: Soon,
+				Active: []string{due11.Name}, LastSchedule: "05-19 11:00:00", Write: AtOnce,
 			},
 		},
 		"past the deadline": {
@@ -375,14 +375,14 @@ func TestDecisions(t *testing.T) {
 			situation{cron: newCronJob(hourly, deadline(0)), now: "2016-05-19 11:00:00"},
 			turn{
 				Start: []string{due11.Name}, Events: []string{made + due11.Name}, Wake: "1h0m0s",
-				Active: []string{due11.Name}, LastSchedule: "05-19 11:00:00", Write: Soon,
+				Active: []string{due11.Name}, LastSchedule: "05-19 11:00:00", Write: AtOnce,
 			},
 		},
 		"every hour, a deadline of ten seconds": {
 			situation{cron: newCronJob("@every 1h", deadline(10)), now: "2016-05-19 11:00:05"},
 			turn{
 				Start: []string{due11.Name}, Events: []string{made + due11.Name}, Wake: "59m55s",
-				Active: []string{due11.Name}, LastSchedule: "05-19 11:00:00", Write: Soon,
+				Active: []string{due11.Name}, LastSchedule: "05-19 11:00:00", Write: AtOnce,
 			},
 		},
 		"every hour, past a deadline of ten seconds": {
@@ -395,49 +395,49 @@ func TestDecisions(t *testing.T) {
 			situation{cron: newCronJob(hourly), now: "2016-05-26 11:00:01"},
 			turn{
 				Start: []string{job("2016-05-26 11:00:00").Name}, Events: []string{tooMany, made + job("2016-05-26 11:00:00").Name}, Wake: "59m59s",
-				Active: []string{job("2016-05-26 11:00:00").Name}, LastSchedule: "05-26 11:00:00", Write: Soon,
+				Active: []string{job("2016-05-26 11:00:00").Name}, LastSchedule: "05-26 11:00:00", Write: AtOnce,
 			},
 		},
 		"long overdue, Forbid": {
 			situation{cron: newCronJob(hourly, policy(batchv1.ForbidConcurrent)), now: "2016-05-26 11:00:01"},
 			turn{
 				Start: []string{job("2016-05-26 11:00:00").Name}, Events: []string{tooMany, made + job("2016-05-26 11:00:00").Name}, Wake: "59m59s",
-				Active: []string{job("2016-05-26 11:00:00").Name}, LastSchedule: "05-26 11:00:00", Write: Soon,
+				Active: []string{job("2016-05-26 11:00:00").Name}, LastSchedule: "05-26 11:00:00", Write: AtOnce,
 			},
 		},
 		"long overdue, Replace": {
 			situation{cron: newCronJob(hourly, policy(batchv1.ReplaceConcurrent)), now: "2016-05-26 11:00:01"},
 			turn{
 				Start: []string{job("2016-05-26 11:00:00").Name}, Events: []string{tooMany, made + job("2016-05-26 11:00:00").Name}, Wake: "59m59s",
-				Active: []string{job("2016-05-26 11:00:00").Name}, LastSchedule: "05-26 11:00:00", Write: Soon,
+				Active: []string{job("2016-05-26 11:00:00").Name}, LastSchedule: "05-26 11:00:00", Write: AtOnce,
 			},
 		},
 		"long overdue, a deadline longer than that": {
 			situation{cron: newCronJob(hourly, deadline(8*24*3600)), now: "2016-05-26 11:00:01"},
 			turn{
 				Start: []string{job("2016-05-26 11:00:00").Name}, Events: []string{tooMany, made + job("2016-05-26 11:00:00").Name}, Wake: "59m59s",
-				Active: []string{job("2016-05-26 11:00:00").Name}, LastSchedule: "05-26 11:00:00", Write: Soon,
+				Active: []string{job("2016-05-26 11:00:00").Name}, LastSchedule: "05-26 11:00:00", Write: AtOnce,
 			},
 		},
 		"long overdue, the deadline hides the rest": {
 			situation{cron: newCronJob(hourly, deadline(2*3600)), now: "2016-05-26 11:00:01"},
 			turn{
 				Start: []string{job("2016-05-26 11:00:00").Name}, Events: []string{made + job("2016-05-26 11:00:00").Name}, Wake: "59m59s",
-				Active: []string{job("2016-05-26 11:00:00").Name}, LastSchedule: "05-26 11:00:00", Write: Soon,
+				Active: []string{job("2016-05-26 11:00:00").Name}, LastSchedule: "05-26 11:00:00", Write: AtOnce,
 			},
 		},
 		"long overdue every hour, in phase with the last run": {
 			situation{cron: newCronJob("@every 1h", last("2016-05-19 10:01:00")), now: "2016-05-26 10:00:00"},
 			turn{
 				Start: []string{job("2016-05-26 09:01:00").Name}, Events: []string{tooMany, made + job("2016-05-26 09:01:00").Name}, Wake: "1m0s",
-				Active: []string{job("2016-05-26 09:01:00").Name}, LastSchedule: "05-26 09:01:00", Write: Soon,
+				Active: []string{job("2016-05-26 09:01:00").Name}, LastSchedule: "05-26 09:01:00", Write: AtOnce,
 			},
 		},
 		"exactly a hundred missed is not too many": {
 			situation{cron: newCronJob("* * * * *"), now: "2016-05-19 11:40:00"},
 			turn{
 				Start: []string{job("2016-05-19 11:40:00").Name}, Events: []string{made + job("2016-05-19 11:40:00").Name}, Wake: "1m0s",
-				Active: []string{job("2016-05-19 11:40:00").Name}, LastSchedule: "05-19 11:40:00", Write: Soon,
+				Active: []string{job("2016-05-19 11:40:00").Name}, LastSchedule: "05-19 11:40:00", Write: AtOnce,
 			},
 		},
 
@@ -447,14 +447,14 @@ func TestDecisions(t *testing.T) {
 				cron: newCronJob(hourly), now: "2016-05-19 11:00:01",
 				answers: startFails(apierrors.NewAlreadyExists(resource, due11.Name), &due11),
 			},
-			turn{Start: []string{due11.Name}, Wake: "59m59s", Active: []string{due11.Name}, LastSchedule: "05-19 11:00:00", Write: Soon},
+			turn{Start: []string{due11.Name}, Wake: "59m59s", Active: []string{due11.Name}, LastSchedule: "05-19 11:00:00", Write: AtOnce},
 		},
 		"the name is taken by a Job of ours that has ended": {
 			situation{
 				cron: newCronJob(hourly), now: "2016-05-19 11:00:01",
 				answers: startFails(apierrors.NewAlreadyExists(resource, due11.Name), ptr(job("2016-05-19 11:00:00", ended(Complete, "2016-05-19 11:00:00")))),
 			},
-			turn{Start: []string{due11.Name}, Wake: "59m59s", LastSchedule: "05-19 11:00:00", Write: Soon},
+			turn{Start: []string{due11.Name}, Wake: "59m59s", LastSchedule: "05-19 11:00:00", Write: AtOnce},
 		},
 		"the name is taken by somebody else's Job": {
 			situation{
@@ -485,7 +485,7 @@ func TestDecisions(t *testing.T) {
 			},
 			turn{
 				Start: []string{due11.Name}, Tidy: []string{old.Name}, Events: []string{removed + old.Name},
-				Wake: "0s", LastSchedule: "05-19 10:00:00", LastSuccess: "05-19 09:05:00", Write: Soon,
+				Wake: "0s", LastSchedule: "05-19 10:00:00", LastSuccess: "05-19 09:05:00", Write: AtOnce,
 			},
 		},
 		"the quota is full of other things": {
@@ -510,7 +510,7 @@ func TestDecisions(t *testing.T) {
 				answers: answering(func(o *Outcomes) { o.Check[0].Err = apierrors.NewNotFound(resource, due10.Name) }),
 			},
 			turn{
-				Check: []string{due10.Name}, Events: []string{"Normal MissingJob: Active job went missing: " + due10.Name}, Wake: "0s", LastSchedule: "05-19 10:00:00", Write: Soon,
+				Check: []string{due10.Name}, Events: []string{"Normal MissingJob: Active job went missing: " + due10.Name}, Wake: "0s", LastSchedule: "05-19 10:00:00", Write: AtOnce,
 			},
 		},
 		"an active Job cannot be asked for": {
@@ -522,7 +522,7 @@ func TestDecisions(t *testing.T) {
 		},
 		"a Job was started, and the process ended before it could write": {
 			situation{cron: newCronJob(hourly), children: []Child{due11}, now: "2016-05-19 11:10:00", awake: "2016-05-19 11:10:00"},
-			turn{Wake: "50m0s", Active: []string{due11.Name}, LastSchedule: "05-19 11:00:00", Write: Soon},
+			turn{Wake: "50m0s", Active: []string{due11.Name}, LastSchedule: "05-19 11:00:00", Write: AtOnce},
 		},
 		"the same, and the Job has ended": {
 			situation{
@@ -553,7 +553,7 @@ func TestDecisions(t *testing.T) {
 			},
 			turn{
 				Start: []string{due11.Name}, Events: []string{made + due11.Name}, Wake: "59m59s",
-				Active: []string{due11.Name}, LastSchedule: "05-19 11:00:00", Write: Soon,
+				Active: []string{due11.Name}, LastSchedule: "05-19 11:00:00", Write: AtOnce,
 			},
 		},
 		"a Job triggered under the policy counts": {
@@ -561,14 +561,14 @@ func TestDecisions(t *testing.T) {
 				cron:     newCronJob(hourly, policy(batchv1.ForbidConcurrent)),
 				children: []Child{job(created, byHand("m1"), func(c *Child) { c.Triggered = true })}, now: "2016-05-19 11:00:01",
 			},
-			turn{Events: []string{isActive}, Wake: "59m59s", Active: []string{"m1"}, Write: Soon},
+			turn{Events: []string{isActive}, Wake: "59m59s", Active: []string{"m1"}, Write: AtOnce},
 		},
 		"a Job started by hand sets lastSuccessfulTime": {
 			situation{
 				cron: newCronJob(hourly), now: "2016-05-19 10:10:00",
 				children: []Child{job(created, byHand("m1"), ended(Complete, "2016-05-19 10:05:00"))},
 			},
-			turn{Wake: "50m0s", LastSuccess: "05-19 10:05:00", Write: Soon},
+			turn{Wake: "50m0s", LastSuccess: "05-19 10:05:00", Write: AtOnce},
 		},
 
 		// History.
@@ -583,7 +583,7 @@ func TestDecisions(t *testing.T) {
 			},
 			turn{
 				Tidy: []string{job("2016-05-19 12:00:00").Name}, Events: []string{removed + job("2016-05-19 12:00:00").Name}, Wake: "30m0s",
-				LastSchedule: "05-19 13:00:00", LastSuccess: "05-19 13:01:00", Write: Soon,
+				LastSchedule: "05-19 13:00:00", LastSuccess: "05-19 13:01:00", Write: AtOnce,
 			},
 		},
 		"failed Jobs that never started are the last to go": {
@@ -620,7 +620,7 @@ func TestDecisions(t *testing.T) {
 			},
 			turn{
 				Tidy: []string{due11.Name}, Events: []string{removed + due11.Name}, LastSchedule: "05-19 11:00:00", LastSuccess: "05-19 11:01:00",
-				Wake: "30m0s", Write: Soon,
+				Wake: "30m0s", Write: AtOnce,
 			},
 		},
 		"an old Job cannot be deleted: the rest goes on": {
@@ -631,7 +631,7 @@ func TestDecisions(t *testing.T) {
 			turn{
 				Start: []string{due11.Name}, Tidy: []string{old.Name}, Wake: "500ms", Active: []string{due11.Name},
 				Events:       []string{"Warning FailedDelete: Deleted job: connection refused", made + due11.Name},
-				LastSchedule: "05-19 11:00:00", LastSuccess: "05-19 09:05:00", Write: Soon,
+				LastSchedule: "05-19 11:00:00", LastSuccess: "05-19 09:05:00", Write: AtOnce,
 			},
 		},
 		"an old Job could not be deleted just now: it waits for another try": {
@@ -639,7 +639,7 @@ func TestDecisions(t *testing.T) {
 				cron: newCronJob(hourly, history(0, 0), last("2016-05-19 10:00:00"), suspended(true)), now: "2016-05-19 10:30:00",
 				children: []Child{old}, before: "2016-05-19 10:30:00", answersBefore: answering(func(o *Outcomes) { o.Tidy = []error{errRefused} }),
 			},
-			turn{Wake: "500ms", LastSchedule: "05-19 10:00:00", LastSuccess: "05-19 09:05:00", Write: Soon},
+			turn{Wake: "500ms", LastSchedule: "05-19 10:00:00", LastSuccess: "05-19 09:05:00", Write: AtOnce},
 		},
 		"an old Job could not be deleted, and the clock was set back since": {
 			situation{
@@ -648,7 +648,7 @@ func TestDecisions(t *testing.T) {
 			},
 			turn{
 				Tidy: []string{old.Name}, Events: []string{removed + old.Name},
-				LastSchedule: "05-19 10:00:00", LastSuccess: "05-19 09:05:00", Write: Soon,
+				LastSchedule: "05-19 10:00:00", LastSuccess: "05-19 09:05:00", Write: AtOnce,
 			},
 		},
 		"an old Job is gone already": {
@@ -656,7 +656,7 @@ func TestDecisions(t *testing.T) {
 				cron: newCronJob(hourly, history(0, 0), last("2016-05-19 10:00:00")), now: "2016-05-19 10:30:00", children: []Child{old},
 				answers: answering(func(o *Outcomes) { o.Tidy = []error{apierrors.NewNotFound(resource, old.Name)} }),
 			},
-			turn{Tidy: []string{old.Name}, Wake: "30m0s", LastSchedule: "05-19 10:00:00", LastSuccess: "05-19 09:05:00", Write: Soon},
+			turn{Tidy: []string{old.Name}, Wake: "30m0s", LastSchedule: "05-19 10:00:00", LastSuccess: "05-19 09:05:00", Write: AtOnce},
 		},
 		"an old Job is being deleted already": {
 			situation{

@@ -2,15 +2,31 @@
 
 package cronjob
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 // History returns the ledger as it would be if it were brought up to date now, oldest first. It needs nothing but what the API
 // server holds, so that it serves commands too: what the controller has not stored yet is told from the CronJob and its Jobs, and
 // due times of a suspension that is not over are counted up to now.
 func History(o Observed) []Tick {
+	d := replay(o)
+	d.ledger.trim(max(o.Options.LedgerSize, minLedger))
+	return d.ledger.Ticks
+}
+
+// replay brings the status and the ledger up to date without a controller's memory.
+func replay(o Observed) *decision {
 	o.Memory = Memory{}
+	if o.Rules.role == Observer {
+		o.Awake = o.Now
+		d := begin(o)
+		d.observe()
+		return d
+	}
 	d := begin(o)
-	d.o.Memory.rules = d.r // who looks now is no controller that was away
+	d.o.Memory.rules = d.r // a command is not a controller that has just restarted
 	d.reap()
 	switch {
 	case d.r.schedule == nil || o.CronJob.Deleting:
@@ -29,8 +45,7 @@ func History(o Observed) []Tick {
 			}
 		}
 	}
-	d.ledger.trim(max(o.Options.LedgerSize, minLedger))
-	return d.ledger.Ticks
+	return d
 }
 
 // String returns the outcome in the words of a table.
@@ -70,6 +85,8 @@ func (t Tick) String() string {
 		return "missed: next was due"
 	case FailedStart:
 		return "failed to create"
+	case Unobserved:
+		return "not observed"
 	case untold:
 		return "not started"
 	}
@@ -86,7 +103,22 @@ func (t Tick) Job(cronJob string) string {
 
 // Why returns a sentence on the outcome, "" where it says everything itself.
 func (t Tick) Why() string {
+	switch {
+	case !t.Inferred:
+		return t.cause()
+	case t.Outcome == Waiting && t.Detail == "":
+		return "the built-in controller has not created the Job; see the CronJob's events (inferred)"
+	case t.Result == Gone:
+		return "the Job was deleted before its result was recorded (inferred)"
+	}
+	return cmp.Or(t.cause(), "according to the CronJob's status") + " (inferred)"
+}
+
+// cause returns the released values of the "why" field of drover history.
+func (t Tick) cause() string {
 	switch t.Outcome {
+	case Unobserved:
+		return "Drover was not recording, and no Job remains"
 	case Started:
 		switch t.Result {
 		case Complete, Running:

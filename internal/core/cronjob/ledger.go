@@ -37,6 +37,10 @@ type Ledger struct {
 	Edge bool
 	// Generation is that of the CronJob when the ledger was last changed.
 	Generation int64
+	// BuiltIn is set while the built-in controller schedules the CronJob and Drover only records its runs.
+	BuiltIn bool
+	// Adopted is the latest generation that Drover has seen of an adopted CronJob, else 0. It confirms the handover.
+	Adopted int64
 
 	Ticks []Tick // by due time, none twice
 }
@@ -48,8 +52,9 @@ type Tick struct {
 	Count   int
 	Edge    bool // not to be joined with the entry before: the schedule has changed, or a due time of another one may come between
 
-	Outcome Outcome
-	Detail  string // of the outcome, see there; at most maxDetail bytes
+	Outcome  Outcome
+	Inferred bool   // the outcome or result was deduced from the CronJob and its Jobs
+	Detail   string // of the outcome, see there; at most maxDetail bytes
 
 	// Where the outcome is Started:
 	Late   time.Duration // from when the start was wanted; negative: unknown
@@ -75,6 +80,7 @@ const (
 	MissedDeadline   Outcome = 'D' // startingDeadlineSeconds was over
 	MissedLate       Outcome = 'L' // the next due time came before the start
 	FailedStart      Outcome = 'F' // Detail: the error
+	Unobserved       Outcome = 'Z' // the built-in controller may have started a Job that was deleted while Drover was down
 
 	untold Outcome = 'U' // not started, and its controller has not stored why yet; never stored
 )
@@ -268,7 +274,7 @@ func (l *Ledger) trim(size int) {
 }
 
 func (t Tick) joins(next Tick) bool {
-	return !next.Edge && t.Outcome == next.Outcome && t.Detail == next.Detail && t.Outcome != Started
+	return !next.Edge && t.Outcome == next.Outcome && t.Detail == next.Detail && t.Inferred == next.Inferred && t.Outcome != Started
 }
 
 // merge takes over entries of another record of the same CronJob: those it lacks, and starts that it does not know of.
@@ -293,6 +299,9 @@ func (l *Ledger) merge(other Ledger) {
 // bare reports whether the ledger says nothing that does not follow from the CronJob and its Jobs as they are stored, so that it
 // need not be written for its own sake.
 func (l *Ledger) bare(c *CronJob) bool {
+	if l.BuiltIn || l.Adopted != 0 {
+		return false
+	}
 	return l.Origin.IsZero() && l.Floor.IsZero() && l.Suspended.IsZero() && !slices.ContainsFunc(l.Ticks, func(t Tick) bool {
 		return t.Outcome != Started || t.Due.After(c.Status.LastSchedule)
 	})
@@ -342,6 +351,12 @@ func (l Ledger) Encode(uid types.UID) string {
 	if l.Edge {
 		word('E', 1)
 	}
+	if l.BuiltIn {
+		word('I', 1)
+	}
+	if l.Adopted != 0 {
+		word('H', l.Adopted)
+	}
 	b = append(b, " ;"...)
 	last := int64(0)
 	part := func(letter byte, v int64) {
@@ -356,6 +371,9 @@ func (l Ledger) Encode(uid types.UID) string {
 		b = append(b, byte(t.Outcome))
 		if t.Edge {
 			part('E', 1)
+		}
+		if t.Inferred {
+			part('I', 1)
 		}
 		part('N', int64(t.Count)-1)
 		part('U', t.Through.Unix()-t.Due.Unix())
@@ -461,6 +479,10 @@ func (l *Ledger) decodeHead(word string) error {
 		l.Generation = n
 	case 'E':
 		l.Edge = n == 1
+	case 'I':
+		l.BuiltIn = n == 1
+	case 'H':
+		l.Adopted = n
 	default:
 		return fmt.Errorf("reading %q of a ledger: %w", word, errLedger)
 	}
@@ -480,7 +502,7 @@ func decodeTick(word string, last int64) (Tick, error) {
 	}
 	t := Tick{Due: time.Unix(last+delta, 0).UTC(), Count: 1, Outcome: Outcome(head[0])}
 	t.Through = t.Due
-	if strings.IndexByte("SWAPEMQXODLF", head[0]) < 0 {
+	if strings.IndexByte("SWAPEMQXODLFZ", head[0]) < 0 {
 		return bad()
 	}
 	for head = head[1:]; head != ""; {
@@ -504,6 +526,8 @@ func decodeTick(word string, last int64) (Tick, error) {
 		switch letter {
 		case 'E':
 			t.Edge = v == 1
+		case 'I':
+			t.Inferred = v == 1
 		case 'N':
 			t.Count = int(v) + 1
 		case 'U':

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	apivalidation "k8s.io/apimachinery/pkg/api/validation"
 	"k8s.io/apimachinery/pkg/types"
 )
 
@@ -17,7 +18,7 @@ type Memory struct {
 	rules   *Rules  // of the decision before; nil: there was none
 	pending Changes // of the status, in addition to what is stored
 	ledger  string  // encoded; "": not read yet
-	rush    bool    // pending holds a start that little else bears witness of
+	hold    bool    // writing the ledger now would disturb the built-in controller
 	urgent  bool    // ledger holds an edit that is not stored yet and must not be lost
 	bare    bool    // ledger says nothing that does not follow from the rest of the CronJob
 	stored  string  // the stored text that ledger has taken in
@@ -126,10 +127,9 @@ type Urgency int
 
 // The urgencies, each more urgent than the one before.
 const (
-	Nothing    Urgency = iota // what is stored says it all
-	Eventually                // only the ledger has changed; within a minute, or with the next write
-	Soon                      // the status has changed; within a second or two
-	AtOnce                    // only a Job that may be deleted any moment bears witness of its start
+	Nothing    Urgency = iota // the stored CronJob is up to date
+	Eventually                // only the ledger changed, or the built-in controller is about to write the same status
+	AtOnce                    // the status changed, or the ledger holds an edit that must survive a restart
 )
 
 // Record is what a CronJob must store: one write to its /status, or none.
@@ -148,9 +148,9 @@ type Record struct {
 func (m *Memory) Record(c *CronJob, o Options) Record {
 	r := Record{Status: c.Status}
 	if rest := m.pending.beyond(c.Status); !rest.empty() {
-		r.Status, r.Urgency = m.pending.Apply(c.Status), Soon
-		if m.rush {
-			r.Urgency = AtOnce
+		r.Status, r.Urgency = m.pending.Apply(c.Status), AtOnce
+		if m.rules.role != Sole && len(rest.Add) == 0 && rest.LastSchedule.IsZero() {
+			r.Urgency = Eventually // the built-in controller records finished Jobs, even for a suspended CronJob
 		}
 	}
 	if o.LedgerSize == 0 {
@@ -158,14 +158,53 @@ func (m *Memory) Record(c *CronJob, o Options) Record {
 	}
 	stored := c.Annotations[LedgerAnnotation]
 	r.Ledger = stored
-	if m.ledger != "" && m.ledger != stored && (!m.bare || stored != "") {
-		r.Ledger = m.ledger
+	if m.ledger == "" || m.hold || m.bare && stored == "" {
+		return r
+	}
+	if r.Ledger = fitLedger(m.ledger, c); r.Ledger != stored {
 		r.Urgency = max(r.Urgency, Eventually)
 		if m.urgent {
-			r.Urgency = max(r.Urgency, Soon)
+			r.Urgency = AtOnce
 		}
 	}
 	return r
+}
+
+// Written returns m after its Record has been stored. Dropping the written changes keeps them from being applied again
+// over a later write by another controller.
+func (m *Memory) Written() Memory {
+	next := *m
+	next.witness = later(m.witness, m.pending.LastSchedule)
+	next.pending, next.urgent = Changes{}, false
+	return next
+}
+
+// LedgerRoom returns how many bytes the other annotations of c leave for the ledger. It may be negative.
+func LedgerRoom(c *CronJob) int {
+	room := apivalidation.TotalAnnotationSizeLimitB - len(LedgerAnnotation)
+	for key, value := range c.Annotations {
+		if key != LedgerAnnotation {
+			room -= len(key) + len(value)
+		}
+	}
+	return room
+}
+
+// fitLedger drops the oldest entries of an encoded ledger until it fits LedgerRoom, and returns "" if it cannot fit.
+// The API server would otherwise reject the status that is written with it.
+func fitLedger(text string, c *CronJob) string {
+	room := LedgerRoom(c)
+	if len(text) <= room {
+		return text
+	}
+	l, err := DecodeLedger(text, c.UID)
+	for size := len(l.Ticks) - 1; err == nil && size >= 0; size-- {
+		l.trim(size)
+		if text = l.Encode(c.UID); len(text) <= room {
+			return text
+		}
+	}
+	return ""
 }
 
 func (c *Changes) empty() bool {

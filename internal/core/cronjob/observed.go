@@ -67,6 +67,8 @@ type CronJob struct {
 	Generation      int64
 	Created         time.Time
 	Deleting        bool
+	Volcano         bool // not batch/v1
+	Adopted         bool // see IsAdopted; Spec.Suspend then reflects AnnotationSuspend
 	Annotations     map[string]string
 	Spec            Spec
 	Status          Status
@@ -81,6 +83,7 @@ type Spec struct {
 	Suspend          bool
 
 	SuccessfulLimit, FailedLimit *int32 // of finished Jobs to keep; nil: all
+	KeepTerminated               bool   // FailedLimit does not apply to Terminated Jobs
 }
 
 // Status is the part of a CronJob that its controller writes. Times are zero where there is none.
@@ -106,14 +109,15 @@ type Child struct {
 	UID                   types.UID
 	Controller            types.UID // of the object that controls it
 
-	Created   time.Time
-	Started   time.Time // zero: has not started yet
-	Deleting  bool
-	Due       time.Time // the due time it was started for, as it says itself; zero: none
-	Manual    bool      // started by hand
-	Triggered bool      // started by hand, under the concurrency policy
-	Result    Result
-	Ended     time.Time // zero: not yet, or nobody knows
+	Created    time.Time
+	Started    time.Time // zero: has not started yet
+	Deleting   bool
+	Due        time.Time // the due time it was started for, as it says itself; zero: none
+	Manual     bool      // started by hand
+	Triggered  bool      // started by hand, under the concurrency policy
+	Result     Result
+	Terminated bool      // a Volcano Job in phase Terminated; its Result is Failed
+	Ended      time.Time // zero: not yet, or nobody knows
 }
 
 // Result says how a Job ended.

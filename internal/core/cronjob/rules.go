@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/fnv"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -33,13 +34,24 @@ const (
 	AnnotationConcurrency = "drover.dev/concurrency"
 	// AnnotationMaxActive is how many Jobs may be active at a time under Enqueue, from 1 on.
 	AnnotationMaxActive = "drover.dev/max-active"
+	// AnnotationPruneTerminated set to "true" counts a Volcano CronJob's Terminated Jobs toward failedJobsHistoryLimit.
+	AnnotationPruneTerminated = "drover.dev/prune-terminated"
+	// AnnotationScheduledBy hands a batch/v1 CronJob to Drover; see IsAdopted.
+	AnnotationScheduledBy = "drover.dev/scheduled-by"
+	// AnnotationSuspend set to "true" suspends an adopted CronJob, whose spec.suspend is always true.
+	AnnotationSuspend = "drover.dev/suspend"
 )
 
-// known are all annotations of Drover that a CronJob may have.
-var known = []string{
+// ScheduledByDrover is the only valid value of AnnotationScheduledBy.
+const ScheduledByDrover = "drover"
+
+// schedulingAnnotations take effect only when Drover schedules the CronJob.
+var schedulingAnnotations = []string{
 	AnnotationDST, AnnotationCatchUp, AnnotationCatchUpLimit, AnnotationSpread, AnnotationOnEdit, AnnotationConcurrency, AnnotationMaxActive,
-	LedgerAnnotation,
 }
+
+// known lists every drover.dev annotation that is valid on a CronJob.
+var known = slices.Concat(schedulingAnnotations, []string{AnnotationPruneTerminated, AnnotationScheduledBy, AnnotationSuspend, LedgerAnnotation})
 
 // Bounds and defaults of annotations.
 const (
@@ -60,6 +72,8 @@ const (
 
 // Rules are a CronJob's schedule and the policies that apply to it, read once for each version of it. They are immutable.
 type Rules struct {
+	role Role
+
 	schedule *schedule.Schedule // nil: it cannot be read
 	zone     *time.Location     // in which due times are told
 	offset   time.Duration      // how long after a due time its start is: the place in the spread window
@@ -71,10 +85,11 @@ type Rules struct {
 	futureOnly  bool
 	dst         schedule.DST
 
-	key      string // stands for what the due times follow from
-	zoneErr  error
-	parseErr error
-	badNotes []error // annotations that are not understood, and therefore ignored
+	key          string // stands for what the due times follow from
+	annotatedKey string // key under the roles that apply AnnotationDST
+	zoneErr      error
+	parseErr     error
+	badNotes     []error // annotations that are not understood, and therefore ignored
 
 	unsupported bool // the schedule names a zone itself
 }
@@ -82,6 +97,38 @@ type Rules struct {
 // Read returns the rules of a CronJob. zones finds the time zones that it names; local is the zone of schedules that name none.
 // What is wrong with a CronJob is part of its rules: Decide tells it.
 func Read(c *CronJob, zones schedule.Zones, local *time.Location) *Rules {
+	return ReadAs(StoredRole(c), c, zones, local)
+}
+
+// ReadAs is Read for a controller, which knows its role.
+func ReadAs(role Role, c *CronJob, zones schedule.Zones, local *time.Location) *Rules {
+	r := parseRules(c, zones, local)
+	if role == Observer {
+		return r.ofBuiltIn(c)
+	}
+	r.role = role
+	return r
+}
+
+// ofBuiltIn returns the rules that the built-in controller follows: those of the spec alone.
+func (r *Rules) ofBuiltIn(c *CronJob) *Rules {
+	plain := *r
+	plain.role, plain.concurrency, plain.catchUp, plain.dst = Observer, c.Spec.Concurrency, CatchUpLatest, schedule.Upstream
+	plain.offset, plain.futureOnly = 0, false
+	plain.key = fingerprint(c.Spec, plain.dst)
+	if r.schedule != nil {
+		plain.schedule = r.schedule.WithDST(plain.dst)
+	}
+	for _, key := range schedulingAnnotations {
+		if _, set := c.Annotations[key]; set {
+			plain.badNotes = append(slices.Clip(plain.badNotes), fmt.Errorf(
+				"annotation %s has no effect while the built-in controller schedules this CronJob: run \"drover adopt %s\"", key, c.Name))
+		}
+	}
+	return &plain
+}
+
+func parseRules(c *CronJob, zones schedule.Zones, local *time.Location) *Rules {
 	r := &Rules{zone: time.UTC, concurrency: c.Spec.Concurrency, maxActive: 1, catchUp: CatchUpLatest, limit: defaultCatchUpLimit}
 	r.badNotes = r.annotations(c)
 
@@ -101,13 +148,14 @@ func Read(c *CronJob, zones schedule.Zones, local *time.Location) *Rules {
 		}
 	}
 	r.key = fingerprint(c.Spec, r.dst)
+	r.annotatedKey = r.key
 	s, err := schedule.Parse(text, zones)
 	if err != nil {
 		r.parseErr = err
 		return r
 	}
 	r.schedule = s.In(zone).WithDST(r.dst)
-	if r.queues() && s.Every() > 0 && s.Every() < time.Minute {
+	if r.queues() && r.isSubMinute() {
 		// Jobs are named by the minute: a queue could not start them all.
 		r.badNotes = append(r.badNotes, fmt.Errorf("annotations %s and %s are ignored: the schedule %q is due more than once a minute, "+
 			"and only one Job a minute can be started: use @every 1m or more", AnnotationCatchUp, AnnotationConcurrency, s))
@@ -131,11 +179,25 @@ func fingerprint(s Spec, dst schedule.DST) string {
 // Schedule returns the schedule in its zone and under its rule for changes of the clocks, or nil when it cannot be read.
 func (r *Rules) Schedule() *schedule.Schedule { return r.schedule }
 
+// Role returns the role for which the rules were read.
+func (r *Rules) Role() Role { return r.role }
+
+// Concurrency returns the concurrency policy in effect.
+func (r *Rules) Concurrency() Concurrency { return r.concurrency }
+
+// Problems returns the errors in the schedule and time zone, and the annotations that are invalid or have no effect.
+func (r *Rules) Problems() []error {
+	return slices.DeleteFunc(append([]error{r.zoneErr, r.parseErr}, r.badNotes...), func(err error) bool { return err == nil })
+}
+
 // Key returns a short text that stands for what the due times follow from: see Ledger.Key.
 func (r *Rules) Key() string { return r.key }
 
 // Offset returns how long after a due time its start is.
 func (r *Rules) Offset() time.Duration { return r.offset }
+
+// isSubMinute reports whether several scheduled times can share a minute, and so a Job name.
+func (r *Rules) isSubMinute() bool { return r.schedule.Every() > 0 && r.schedule.Every() < time.Minute }
 
 // queues reports whether more than one due time can wait to be started.
 func (r *Rules) queues() bool {
@@ -203,6 +265,7 @@ func (r *Rules) annotations(c *CronJob) []error {
 			r.offset = schedule.Spread(c.Namespace+"/"+c.Name, window)
 		}
 	}
+	n.checkSwitches(c)
 	for _, problem := range suggest.Annotations(n.of, "CronJobs", known) {
 		n.errs = append(n.errs, errors.New(problem+"; those of its Jobs belong in spec.jobTemplate.metadata.annotations"))
 	}
@@ -213,6 +276,29 @@ func (r *Rules) annotations(c *CronJob) []error {
 type notes struct {
 	of   map[string]string
 	errs []error
+}
+
+// checkSwitches validates the annotations that FromBatch and FromVolcano interpret.
+func (n *notes) checkSwitches(c *CronJob) {
+	n.oneOf(AnnotationPruneTerminated, map[string]func(){"false": func() {}, "true": func() {
+		if !c.Volcano {
+			n.bad(AnnotationPruneTerminated, "it applies only to Volcano CronJobs")
+		}
+	}}, "true or false")
+	n.oneOf(AnnotationScheduledBy, map[string]func(){ScheduledByDrover: func() {
+		if c.Volcano {
+			n.bad(AnnotationScheduledBy, "it applies only to batch/v1 CronJobs")
+		} else if !c.Adopted {
+			n.bad(AnnotationScheduledBy, "it also needs spec.suspend: true, which stops the built-in controller")
+		}
+	}}, ScheduledByDrover)
+	switch value, set := n.of[AnnotationSuspend]; {
+	case !set, value == "false":
+	case !c.Adopted:
+		n.bad(AnnotationSuspend, "it applies only to adopted CronJobs: use spec.suspend")
+	case value != "true":
+		n.errs = append(n.errs, fmt.Errorf("annotation %s: %q is treated as true: use true or false", AnnotationSuspend, value))
+	}
 }
 
 func (n *notes) bad(key, format string, args ...any) {

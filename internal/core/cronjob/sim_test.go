@@ -3,6 +3,7 @@
 package cronjob
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -252,10 +253,8 @@ func (w *world) planWrite() {
 		return
 	case Eventually:
 		at = w.now.Add(time.Minute)
-	case Soon:
-		at = w.now.Add(time.Second)
 	case AtOnce:
-		at = w.now.Add(time.Millisecond)
+		at = w.now.Add(time.Second) // a slow write, so that crashes and edits can come before it
 	}
 	if !ctl.writeAt.IsZero() && !at.Before(ctl.writeAt) {
 		return // one is planned
@@ -393,7 +392,7 @@ func (w *world) setJob(name string, j *batchv1.Job) {
 
 // act carries a plan out.
 func (w *world) act(p Plan) Outcomes {
-	out := Outcomes{At: w.now}
+	out := Outcomes{At: w.now, Classify: classify}
 	for _, ref := range p.Check {
 		err, _ := w.ask("GET " + ref.Name)
 		if j := w.jobs[ref.Name]; err == nil && (j == nil || j.UID != ref.UID) {
@@ -519,3 +518,10 @@ func row(cronJob string, t Tick) string {
 }
 
 func seededFrom(seed uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, 0)) }
+
+// classify stands in for the controller's classification of API errors.
+func classify(err error) ErrorClass {
+	status, ok := errors.AsType[*apierrors.StatusError](err)
+	rejected := ok && status.Status().Code < 500
+	return ErrorClass{Rejected: rejected, Transient: !rejected, Gone: apierrors.IsNotFound(err) || apierrors.IsConflict(err)}
+}

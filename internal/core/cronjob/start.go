@@ -73,7 +73,7 @@ func (d *decision) replace() bool {
 			del.due, del.created = c.Due, c.Created
 			if d.isUnstored(c) {
 				d.because("%s is to be replaced once the status says that it was started", c.Name)
-				d.m.rush, d.plan.AfterStore, d.plan.Replace = true, true, nil
+				d.plan.AfterStore, d.plan.Replace = true, nil
 				return false
 			}
 		}

@@ -21,17 +21,21 @@ import (
 // FromVolcano returns what this package looks at of a CronJob of Volcano. It shares memory with it.
 func FromVolcano(c *batch.CronJob) *CronJob {
 	out := &CronJob{
-		Namespace: c.Namespace, Name: c.Name, UID: c.UID, Generation: c.Generation,
+		Namespace: c.Namespace, Name: c.Name, UID: c.UID, Generation: c.Generation, Volcano: true,
 		Created: c.CreationTimestamp.Time, Deleting: c.DeletionTimestamp != nil, Annotations: c.Annotations,
 		Spec: Spec{
 			Schedule: c.Spec.Schedule, TimeZone: c.Spec.TimeZone, Concurrency: Allow, StartingDeadline: deadlineOf(c.Spec.StartingDeadlineSeconds),
 			Suspend:         c.Spec.Suspend != nil && *c.Spec.Suspend,
 			SuccessfulLimit: c.Spec.SuccessfulJobsHistoryLimit, FailedLimit: c.Spec.FailedJobsHistoryLimit,
+			KeepTerminated: c.Annotations[AnnotationPruneTerminated] != "true",
 		},
 		Status: Status{
 			Active:       c.Status.Active,
 			LastSchedule: timeOf(c.Status.LastScheduleTime), LastSuccess: timeOf(c.Status.LastSuccessfulTime),
 		},
+	}
+	if out.Deleting { // Volcano stops pruning, and the Jobs may be about to be orphaned
+		out.Spec.SuccessfulLimit, out.Spec.FailedLimit = nil, nil
 	}
 	switch c.Spec.ConcurrencyPolicy {
 	case batch.ForbidConcurrent:
@@ -44,8 +48,6 @@ func FromVolcano(c *batch.CronJob) *CronJob {
 }
 
 // ChildFromVolcano returns what this package looks at of a Job of Volcano. An aborted one can be resumed and counts as active.
-//
-// Differs: Volcano never deletes Jobs that were terminated; here they are kept like those that have failed.
 func ChildFromVolcano(j *batch.Job) Child {
 	c := Child{
 		Name: j.Name, ResourceVersion: j.ResourceVersion, UID: j.UID, Created: j.CreationTimestamp.Time,
@@ -63,7 +65,8 @@ func ChildFromVolcano(j *batch.Job) Child {
 		c.Result, c.Ended = Complete, j.Status.State.LastTransitionTime.Time
 	case batch.Failed, batch.Terminated:
 		c.Result, c.Ended = Failed, j.Status.State.LastTransitionTime.Time
-	default: // it goes on
+		c.Terminated = j.Status.State.Phase == batch.Terminated
+	default: // still active
 	}
 	return c
 }

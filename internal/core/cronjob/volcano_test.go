@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 )
@@ -39,10 +40,11 @@ func TestCronJobsOfVolcanoAreReadLikeAllOthers(t *testing.T) {
 		c.Status = batch.CronJobStatus{Active: []corev1.ObjectReference{{Name: "c-1"}}, LastScheduleTime: &metav1.Time{Time: volcanoT0}}
 	})
 	want := &CronJob{
+		Volcano:   true,
 		Namespace: "ns", Name: "c", UID: "cron", Created: volcanoT0,
 		Spec: Spec{
 			Schedule: "*/5 * * * *", StartingDeadline: ptr(time.Minute), Concurrency: Forbid, Suspend: true,
-			SuccessfulLimit: ptr(int32(5)), FailedLimit: ptr(int32(3)),
+			SuccessfulLimit: ptr(int32(5)), KeepTerminated: true, FailedLimit: ptr(int32(3)),
 		},
 		Status: Status{Active: []corev1.ObjectReference{{Name: "c-1"}}, LastSchedule: volcanoT0},
 	}
@@ -64,7 +66,7 @@ func TestJobsOfVolcanoSayHowTheyEnded(t *testing.T) {
 		batch.Aborted:    {Result: Running},
 		batch.Completed:  {Result: Complete, Ended: volcanoT0.Add(time.Hour)},
 		batch.Failed:     {Result: Failed, Ended: volcanoT0.Add(time.Hour)},
-		batch.Terminated: {Result: Failed, Ended: volcanoT0.Add(time.Hour)},
+		batch.Terminated: {Result: Failed, Terminated: true, Ended: volcanoT0.Add(time.Hour)},
 	}
 	for phase, want := range cases {
 		t.Run(string(phase), func(t *testing.T) {
@@ -182,6 +184,37 @@ func TestValidateVolcano(t *testing.T) {
 			got := strings.Join(ValidateVolcano(tc.c, time.LoadLocation), "; ")
 			if tc.want == "" && got != "" || !strings.Contains(got, tc.want) {
 				t.Errorf("problems %q, want %q", got, tc.want)
+			}
+		})
+	}
+}
+
+func TestOnlyJobsThatVolcanoPrunesArePrunedByDefault(t *testing.T) {
+	for name, tc := range map[string]struct {
+		meta metav1.ObjectMeta
+		want []string
+	}{
+		"by default":    {metav1.ObjectMeta{}, []string{"Completed", "Failed"}},
+		"on request":    {metav1.ObjectMeta{Annotations: map[string]string{AnnotationPruneTerminated: "true"}}, []string{"Completed", "Failed", "Terminated"}},
+		"being deleted": {metav1.ObjectMeta{DeletionTimestamp: new(metav1.NewTime(volcanoT0))}, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			tc.meta.CreationTimestamp = metav1.NewTime(volcanoT0)
+			c := FromVolcano(&batch.CronJob{ObjectMeta: tc.meta, Spec: batch.CronJobSpec{
+				Schedule: "@yearly", SuccessfulJobsHistoryLimit: new(int32(0)), FailedJobsHistoryLimit: new(int32(0)),
+			}})
+			o := Observed{CronJob: c, Rules: Read(c, time.LoadLocation, time.UTC), Now: volcanoT0, Options: VolcanoOptions()}
+			for _, phase := range []batch.JobPhase{batch.Completed, batch.Failed, batch.Terminated, batch.Aborted} {
+				j := &batch.Job{}
+				j.Name, j.UID, j.Status.State.Phase = string(phase), types.UID(phase), phase
+				o.Children = append(o.Children, ChildFromVolcano(j))
+			}
+			var got []string
+			for _, d := range Decide(o).Tidy {
+				got = append(got, d.Name)
+			}
+			if diff := cmp.Diff(tc.want, got); diff != "" {
+				t.Errorf("pruned (-want +got):\n%s", diff)
 			}
 		})
 	}

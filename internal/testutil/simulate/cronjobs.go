@@ -10,9 +10,11 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	apivalidation "k8s.io/apimachinery/pkg/api/validation"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/utils/ptr"
 )
 
@@ -149,6 +151,9 @@ func (c *Cluster) PutCronJobStatus(next *batchv1.CronJob) (resourceVersion strin
 		return "", apierrors.NewNotFound(cronJobResource, next.Name)
 	case stored.ResourceVersion != next.ResourceVersion:
 		return "", apierrors.NewConflict(cronJobResource, next.Name, fmt.Errorf("version %s is stored", stored.ResourceVersion))
+	}
+	if errs := apivalidation.ValidateAnnotations(next.Annotations, field.NewPath("metadata", "annotations")); len(errs) > 0 {
+		return "", apierrors.NewInvalid(batchv1.SchemeGroupVersion.WithKind("CronJob").GroupKind(), next.Name, errs)
 	}
 	cron := stored.DeepCopy()
 	cron.Annotations = next.DeepCopy().Annotations

@@ -1,0 +1,84 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package cronjob
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/drover-dev/drover/internal/controller/reconcile"
+	"github.com/drover-dev/drover/internal/core/cronjob"
+)
+
+// act carries out a plan, except for pruning.
+func (s *cronSync[C, J]) act(ctx context.Context, p cronjob.Plan) cronjob.Outcomes {
+	out := cronjob.Outcomes{Classify: classify}
+	for _, ref := range p.Check {
+		j, err := s.c.api.Job(ctx, s.cron.GetNamespace(), ref.Name)
+		if err == nil && j.GetUID() != ref.UID {
+			err = apierrors.NewNotFound(s.c.kind.jobs, ref.Name)
+		}
+		out.Check = append(out.Check, cronjob.CheckOutcome{Err: err})
+	}
+	for _, d := range p.Replace {
+		err := s.delete(ctx, d)
+		out.Replace = append(out.Replace, err)
+		if err != nil && !reconcile.IsGone(err) {
+			return out
+		}
+	}
+	for _, start := range p.Start {
+		r := s.start(ctx, start)
+		out.Start = append(out.Start, r)
+		if r.Err != nil && (r.Job == nil || r.Job.Controller != s.cron.GetUID()) {
+			break
+		}
+	}
+	return out
+}
+
+func (s *cronSync[C, J]) delete(ctx context.Context, d cronjob.Deletion) error {
+	err := s.c.api.DeleteJobWithPods(ctx, s.cron.GetNamespace(), d.Name, d.UID)
+	if err == nil {
+		s.c.log.Debug("Deleted Job", "cronJob", s.key, "job", s.cron.GetNamespace()+"/"+d.Name, "uid", d.UID)
+	}
+	return err
+}
+
+// start creates a Job. If its name is taken, the outcome holds the existing Job.
+func (s *cronSync[C, J]) start(ctx context.Context, start cronjob.Start) cronjob.StartOutcome {
+	j, err := s.c.api.CreateJob(ctx, s.c.kind.jobFor(s.cron, start))
+	now := s.c.clock.Now()
+	switch {
+	case err == nil:
+		s.c.log.Debug("Created Job", "cronJob", s.key, "job", reconcile.KeyOf(j), "due", start.Due, "late", now.Sub(start.Due))
+	case apierrors.IsAlreadyExists(err):
+		var getErr error
+		if j, getErr = s.c.api.Job(ctx, s.cron.GetNamespace(), start.Name); getErr != nil {
+			return cronjob.StartOutcome{Err: errors.Join(err, fmt.Errorf("reading the existing Job: %w", getErr)), At: now}
+		}
+	default:
+		return cronjob.StartOutcome{Err: err, At: now}
+	}
+	child := s.c.kind.child(j)
+	return cronjob.StartOutcome{Err: err, At: now, Job: &child}
+}
+
+// prune deletes the Jobs beyond the history limits. After a successful start it leaves them to another sync, so that the
+// status and other starts come first. After a failed start it does not, because they may be filling a quota.
+func (s *cronSync[C, J]) prune(ctx context.Context, p *cronjob.Plan, out *cronjob.Outcomes) {
+	if n := len(out.Start); len(p.Tidy) > 0 && n > 0 && out.Start[n-1].Err == nil {
+		p.Tidy = nil
+		s.c.invalidate(s.key, reconcile.Low)
+	}
+	for _, d := range p.Tidy {
+		out.Tidy = append(out.Tidy, s.delete(ctx, d))
+	}
+}
+
+func classify(err error) cronjob.ErrorClass {
+	return cronjob.ErrorClass{Rejected: reconcile.OutcomeOf(err) == reconcile.Rejected, Transient: reconcile.IsTransient(err), Gone: reconcile.IsGone(err)}
+}

@@ -1,0 +1,95 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package cronjob
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"time"
+
+	"k8s.io/client-go/util/workqueue"
+
+	"github.com/drover-dev/drover/internal/controller/reconcile"
+	"github.com/drover-dev/drover/internal/core/cronjob"
+)
+
+const (
+	// ledgerDelay is how long a change that affects only the run history waits to share a write with the status.
+	ledgerDelay = time.Minute
+	// markedWriteDelay replaces it next to the built-in controller. It lets that controller write first.
+	markedWriteDelay = 5 * time.Second
+	// flushTimeout limits the writes at shutdown.
+	flushTimeout = 3 * time.Second
+)
+
+// writeIfDue writes a changed status at once, and plans the write of less urgent changes.
+func (s *cronSync[C, J]) writeIfDue(ctx context.Context) error {
+	r := s.state.memory.Record(s.facts, s.c.kind.options)
+	planned := s.state.writeAt
+	s.state.writeAt = time.Time{}
+	switch now := s.c.clock.Now().Round(0); {
+	case r.Urgency == cronjob.Nothing:
+		return nil
+	case r.Urgency == cronjob.Eventually && (planned.IsZero() || planned.After(now)):
+		delay := ledgerDelay
+		if s.c.cfg.Marked {
+			delay = markedWriteDelay
+		}
+		if planned.IsZero() || planned.Sub(now) > delay { // the clock may have been set back
+			planned = now.Add(delay)
+		}
+		s.state.writeAt = planned
+		return nil
+	}
+	if err := s.write(ctx, r); err != nil {
+		return err
+	}
+	if s.state.afterWrite || s.role == cronjob.Observer { // an observer may be done with a released CronJob
+		s.c.invalidate(s.key, reconcile.Normal)
+	}
+	return nil
+}
+
+// write stores the status and the ledger.
+func (s *cronSync[C, J]) write(ctx context.Context, r cronjob.Record) error {
+	annotations := make(map[string]string, len(s.facts.Annotations)+1)
+	maps.Copy(annotations, s.facts.Annotations)
+	annotations[cronjob.LedgerAnnotation] = r.Ledger
+	if r.Ledger == "" {
+		delete(annotations, cronjob.LedgerAnnotation)
+	}
+	next := s.c.kind.withStatus(s.cron, r.Status, annotations)
+	version, err := s.c.api.StoreCronStatus(ctx, s.cron, next)
+	if err != nil {
+		if reconcile.IsGone(err) { // a conflict, or the CronJob was deleted
+			err = cmp.Or(s.refresh(ctx), err)
+		}
+		return fmt.Errorf("writing the status: %w", err)
+	}
+	next.SetResourceVersion(version)
+	s.state.overlay.RecordWrite(next)
+	s.state.memory, s.state.decided = s.state.memory.Written(), version
+	s.c.log.Debug("Wrote status", "cronJob", s.key, "active", len(r.Status.Active), "lastScheduleTime", r.Status.LastSchedule)
+	return nil
+}
+
+// flush writes unsaved changes at shutdown. It is safe after losing the lease, because each write is conditional on the
+// resource version and starts nothing. A failure loses only the causes of recently skipped runs.
+func (c *Controller[C, J]) flush(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), flushTimeout)
+	defer cancel()
+	keys := c.states.Keys()
+	workqueue.ParallelizeUntil(ctx, c.cfg.Workers, len(keys), func(i int) {
+		s := c.beginSync(keys[i])
+		if s == nil || s.role == cronjob.Observer { // an observer writes only right after a decision
+			return
+		}
+		if r := s.state.memory.Record(s.facts, c.kind.options); r.Urgency != cronjob.Nothing {
+			if err := s.write(ctx, r); err != nil {
+				c.log.Debug("Status not written at shutdown", "cronJob", s.key, "err", err)
+			}
+		}
+	})
+}

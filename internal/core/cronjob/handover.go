@@ -1,0 +1,133 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package cronjob
+
+import (
+	"fmt"
+	"slices"
+	"time"
+)
+
+// Role is how Drover divides the work on a CronJob with the built-in controller.
+type Role int
+
+// The roles.
+const (
+	// Sole means that no other controller runs.
+	Sole Role = iota
+	// Shared means that Drover starts the Jobs of an adopted CronJob. The built-in controller sees it as suspended, but
+	// still prunes its Jobs and removes finished ones from the status.
+	Shared
+	// Observer means that the built-in controller does everything, and Drover only records the runs.
+	Observer
+)
+
+// StoredRole returns the role that the CronJob itself indicates, for clients that do not know the controller's flags.
+func StoredRole(c *CronJob) Role {
+	if c.Adopted {
+		return Shared
+	}
+	if l, err := DecodeLedger(c.Annotations[LedgerAnnotation], c.UID); err == nil && l.BuiltIn {
+		return Observer
+	}
+	return Sole
+}
+
+// AdoptionConfirmed reports whether a Drover controller has seen this generation of an adopted CronJob.
+func AdoptionConfirmed(c *CronJob) bool {
+	l, err := DecodeLedger(c.Annotations[LedgerAnnotation], c.UID)
+	return err == nil && c.Adopted && l.Adopted != 0 && l.Adopted == c.Generation
+}
+
+// LastScheduledByDrover reports whether the CronJob's ledger was last written while Drover scheduled it.
+func LastScheduledByDrover(c *CronJob) bool {
+	l, err := DecodeLedger(c.Annotations[LedgerAnnotation], c.UID)
+	return err == nil && !l.BuiltIn
+}
+
+// CheckRelease returns an error if handing an adopted CronJob back at o.Now would lose or add a run. The built-in
+// controller knows only lastScheduleTime: it starts the latest scheduled time after it, and no other.
+func CheckRelease(o Observed) error {
+	if o.CronJob.Spec.Suspend || o.Rules.schedule == nil {
+		return nil
+	}
+	o.Memory, o.Awake = Memory{}, o.Now
+	d := begin(o)
+	d.reap()
+	d.book()
+	owed := d.candidates()
+	if spread := d.r.schedule.Between(later(d.anchor(), d.passed().Last), o.Now); spread.Count > 0 {
+		owed = append(owed, spread.First, spread.Last)
+	}
+	var next time.Time
+	d.asObserver(func() { next = d.builtInCandidate() })
+	if i := slices.IndexFunc(owed, func(due time.Time) bool { return !due.Equal(next) }); i >= 0 {
+		return fmt.Errorf("the run scheduled for %s is still waiting, and the built-in controller would drop it", told(owed[i]))
+	}
+	if len(owed) == 0 && !next.IsZero() {
+		return fmt.Errorf("the built-in controller would start the run of %s, which the CronJob's annotations exclude", told(next))
+	}
+	return nil
+}
+
+// handOver adapts the ledger when the scheduling controller has changed since it was written.
+func (d *decision) handOver() {
+	c, l := d.o.CronJob, &d.ledger
+	observing := d.r.role == Observer
+	switch {
+	case observing && !l.BuiltIn:
+		d.rekey(d.r.annotatedKey)
+	case !observing && l.BuiltIn:
+		d.takeOver()
+	}
+	l.BuiltIn = observing
+	if !c.Adopted {
+		l.Adopted = 0
+	} else if l.Adopted != c.Generation {
+		l.Adopted, d.m.urgent = c.Generation, true // drover adopt waits for this
+	}
+}
+
+// takeOver continues from the built-in controller's last run.
+func (d *decision) takeOver() {
+	c, l := d.o.CronJob, &d.ledger
+	builtInKey := d.r.ofBuiltIn(c).key
+	if l.Key == builtInKey {
+		d.asObserver(d.recordStarts)
+	}
+	// The handover is not an edit, although it changes the generation and may change the DST rule.
+	d.rekey(builtInKey)
+	l.Generation, d.o.Memory.rules = c.Generation, nil
+
+	// The built-in controller's last status write may have lost a conflict against the handover. It does not repeat
+	// that write for a suspended CronJob, so Forbid would overlook the Job.
+	for _, job := range d.sorted {
+		if job.scheduledBy(c.Name) && job.Due.After(d.status.LastSchedule) && !job.finished() && !lists(d.status.Active, job.UID) {
+			d.list(reference(d.o, job))
+		}
+	}
+	if last := l.lastStart(); last.After(d.status.LastSchedule) {
+		d.m.pending.LastSchedule, d.status.LastSchedule = last, last
+	}
+	// A queue starts only what is in the ledger, which may have begun after the run that is still owed.
+	if s := d.r.schedule; s != nil && d.r.queues() && !d.r.futureOnly {
+		if due := s.Between(d.anchor(), d.now).Last; !due.IsZero() && !due.After(l.Until) && l.find(due) == nil {
+			l.set(s, Tick{Due: due, Outcome: Waiting})
+		}
+	}
+}
+
+// rekey continues a ledger that was kept under key with the current rules.
+func (d *decision) rekey(key string) {
+	if l := &d.ledger; l.Key == key && key != d.r.key {
+		l.Key, l.Edge = d.r.key, true
+	}
+}
+
+// asObserver calls f under the built-in controller's rules.
+func (d *decision) asObserver(f func()) {
+	rules, now := d.r, d.now
+	d.r, d.now, d.summed = rules.ofBuiltIn(d.o.CronJob), d.o.Now, false
+	f()
+	d.r, d.now, d.summed = rules, now, false
+}

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package cron is the command with what there is to say about schedules without a cluster. Start reading at RunLint.
+// Package cron implements the cron command, which checks cron expressions without a cluster.
 package cron
 
 import (
@@ -15,7 +15,7 @@ import (
 	"github.com/drover-dev/drover/internal/core/schedule"
 )
 
-// LintOptions is what the command line asks for.
+// LintOptions holds the parsed command line.
 type LintOptions struct {
 	Factory *command.Factory
 	Expr    string
@@ -28,8 +28,8 @@ type LintOptions struct {
 func NewCommand(f *command.Factory, run func(context.Context, *LintOptions) error) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "cron",
-		Short: "Look at cron expressions",
-		Long: `Look at cron expressions, those of spec.schedule of a CronJob. It needs no cluster.
+		Short: "Check cron expressions",
+		Long: `Check cron expressions, as used in a CronJob's spec.schedule. No cluster is needed.
 
 ` + command.ExitCodesHelp(command.ExitOK, command.ExitFailed, command.ExitUsage),
 		Example: `  drover cron lint '30 2 * * *' --tz Europe/Berlin`,
@@ -50,24 +50,23 @@ func newLint(f *command.Factory, run func(context.Context, *LintOptions) error) 
 	dst := "upstream"
 	cmd := &cobra.Command{
 		Use:   "lint EXPR",
-		Short: "Say what a cron expression means, and which traps it holds",
-		Long: `Say in words when a cron expression is due, warn of traps in it, and list its next due times. It needs no cluster.
+		Short: "Describe a cron expression and warn about pitfalls",
+		Long: `Describe a cron expression in words, warn about pitfalls, and list its next runs. No cluster is needed.
 
-Traps are, among others, that a day of the month and a day of the week are both given and either is enough, local times that a change
-of the clocks removes or repeats within the next two years, days that no calendar has, and times at the full hour, when most of the
-world is due.
+Warnings include: both day of month and day of week are set, so either one matches; a local time is skipped or repeated
+by daylight saving time within two years; a date does not exist; the run is on the hour, when most schedules fire.
 
 ` + command.ExitCodesHelp(command.ExitOK, command.ExitFailed, command.ExitUsage),
 		Example: `  drover cron lint '30 2 * * *' --tz Europe/Berlin
   drover cron lint '0 0 */2 * 1'`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return command.Usagef("which expression? Give it in quotes, like '30 2 * * *'")
+				return command.Usagef("a cron expression is required, in quotes, such as '30 2 * * *'")
 			}
 			o.Expr = strings.Join(args, " ") // unquoted, and no shell has found a file for its stars
 			var known bool
 			if o.DST, known = dstRules[dst]; !known {
-				return command.Usagef("--dst %q: known are upstream, once, skip and both", dst)
+				return command.Usagef("--dst %q: use upstream, once, skip or both", dst)
 			}
 			return nil
 		},
@@ -75,25 +74,25 @@ world is due.
 		RunE:              func(cmd *cobra.Command, _ []string) error { return run(cmd.Context(), o) },
 	}
 	cmd.Flags().StringVar(&o.Zone, "tz", "", "time zone, as in spec.timeZone (default: UTC)")
-	cmd.Flags().StringVar(&dst, "dst", dst, "rule for changes of the clocks, as in the annotation drover.dev/dst: upstream, once, skip or both")
+	cmd.Flags().StringVar(&dst, "dst", dst, "daylight saving time rule, as in the annotation drover.dev/dst: upstream, once, skip or both")
 	cmd.Flags().BoolVar(&o.Strict, "strict", false, "exit with 1 if there is a warning")
 	return cmd
 }
 
-// lintYears is how far ahead changes of the clocks are looked at.
+// lintYears is how far ahead DST changes are checked.
 const lintYears = 2
 
-// lintNext is how many due times are listed.
+// lintNext is how many scheduled times are listed.
 const lintNext = 5
 
-// RunLint says what there is to say.
+// RunLint prints the description, the warnings and the next runs.
 func RunLint(_ context.Context, o *LintOptions) error {
 	f := o.Factory
 	zone := time.UTC
 	if o.Zone != "" {
 		var err error
 		if zone, err = time.LoadLocation(o.Zone); err != nil || strings.EqualFold(o.Zone, "local") {
-			return &command.Error{Doing: "reading --tz " + o.Zone, Err: fmt.Errorf("there is no such time zone"), Try: []string{"a name like Europe/Berlin or UTC"}}
+			return &command.Error{Doing: "reading --tz " + o.Zone, Err: fmt.Errorf("unknown time zone"), Try: []string{"a name like Europe/Berlin or UTC"}}
 		}
 	}
 	s, err := schedule.Parse(o.Expr, time.LoadLocation)

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package history is the command that tells what became of every due time of a CronJob. Start reading at Run.
+// Package history implements the history command, which shows the outcome of each scheduled time of a CronJob.
 package history
 
 import (
@@ -17,11 +17,11 @@ import (
 	"github.com/drover-dev/drover/internal/core/cronjob"
 )
 
-// Options is what the command line asks for.
+// Options holds the parsed command line.
 type Options struct {
 	Factory *command.Factory
 	Ref     workload.Ref
-	Last    int  // so many entries; 0: all
+	Last    int  // number of entries; 0: all
 	UTC     bool // instead of the schedule's zone
 	Output  string
 }
@@ -31,11 +31,15 @@ func NewCommand(f *command.Factory, run func(context.Context, *Options) error) *
 	o := &Options{Factory: f}
 	cmd := &cobra.Command{
 		Use:   "history CRONJOB",
-		Short: "Tell what became of every due time of a CronJob",
-		Long: `Tell what became of the due times of a CronJob, the oldest first: started, skipped, missed, failed to create or replaced, and why.
-The last 50 entries are kept. Due times in a row that fared alike share an entry, with their number in brackets.
+		Short: "Show the outcome of each scheduled time of a CronJob",
+		Long: `Show the outcome of each scheduled time of a CronJob, oldest first: started, skipped, missed, failed to create or
+replaced, and why. The last 50 entries are kept. Consecutive times with the same outcome share an entry, with their
+count in parentheses.
 
-LATENESS is from when the start was wanted to the creation of the Job. DURATION is that of the Job.
+LATENESS is the time from the planned start to the creation of the Job. DURATION is how long the Job ran.
+
+For a CronJob that the built-in controller schedules, history is recorded in namespaces labeled
+drover.dev/managed=true, and causes are marked "(inferred)".
 
 ` + command.ExitCodesHelp(command.ExitOK, command.ExitFailed, command.ExitDeleted, command.ExitUsage, command.ExitUnreachable),
 		Example: `  # Did the backup run last night?
@@ -44,8 +48,8 @@ LATENESS is from when the start was wanted to the creation of the Job. DURATION 
 		Args:              func(_ *cobra.Command, args []string) error { return o.parse(args) },
 		RunE:              func(cmd *cobra.Command, _ []string) error { return run(cmd.Context(), o) },
 	}
-	cmd.Flags().IntVar(&o.Last, "last", 0, "only so many entries, the newest (default: all)")
-	cmd.Flags().BoolVar(&o.UTC, "utc", false, "tell due times in UTC instead of the schedule's zone")
+	cmd.Flags().IntVar(&o.Last, "last", 0, "show only this many of the newest entries (default: all)")
+	cmd.Flags().BoolVar(&o.UTC, "utc", false, "show times in UTC instead of the schedule's time zone")
 	printer.AddRecordFlag(cmd, &o.Output)
 	return cmd
 }
@@ -71,7 +75,7 @@ func (o *Options) parse(args []string) error {
 // Entry is one line of the history.
 type Entry struct {
 	Due      time.Time `json:"due"`
-	Through  time.Time `json:"through"` // the last of Count due times
+	Through  time.Time `json:"through"` // the last of Count scheduled times
 	Count    int       `json:"count"`
 	Outcome  string    `json:"outcome"`
 	Job      string    `json:"job,omitempty"`
@@ -79,9 +83,10 @@ type Entry struct {
 	Lateness string    `json:"lateness,omitempty"`
 	Duration string    `json:"duration,omitempty"`
 	Why      string    `json:"why,omitempty"`
+	Inferred bool      `json:"inferred,omitempty"` // deduced from the CronJob and its Jobs
 }
 
-// Run tells the history.
+// Run prints the history.
 func Run(ctx context.Context, o *Options) error {
 	f := o.Factory
 	client, err := f.Kubernetes()
@@ -94,7 +99,7 @@ func Run(ctx context.Context, o *Options) error {
 	}
 	observed, _, err := workload.Observe(ctx, client, namespace, o.Ref, f.Clock.Now().In(f.ControllerZone()))
 	if err != nil {
-		return pick.Explain(ctx, f, o.Ref, "telling the history of", err)
+		return pick.Explain(ctx, f, o.Ref, "reading the history of", err)
 	}
 	ticks := cronjob.History(observed)
 	if o.Last > 0 {
@@ -124,7 +129,7 @@ func Run(ctx context.Context, o *Options) error {
 
 func entry(name string, t cronjob.Tick, zone *time.Location) Entry {
 	e := Entry{
-		Due: t.Due.In(zone), Through: t.Through.In(zone), Count: t.Count, Outcome: t.String(), Job: t.Job(name), Why: t.Why(),
+		Due: t.Due.In(zone), Through: t.Through.In(zone), Count: t.Count, Outcome: t.String(), Job: t.Job(name), Why: t.Why(), Inferred: t.Inferred,
 	}
 	if t.Outcome != cronjob.Started {
 		return e
@@ -133,7 +138,7 @@ func entry(name string, t cronjob.Tick, zone *time.Location) Entry {
 	if t.Late >= 0 {
 		e.Lateness = t.Late.Round(time.Millisecond).String()
 	}
-	if t.Result != cronjob.Running && (t.Took > 0 || t.Result != cronjob.Gone && t.Result != cronjob.Replaced) {
+	if t.Result != cronjob.Running && !t.Inferred && (t.Took > 0 || t.Result != cronjob.Gone && t.Result != cronjob.Replaced) {
 		e.Duration = t.Took.String()
 	}
 	return e

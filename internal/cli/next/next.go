@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package next is the command that lists the coming due times of CronJobs. Start reading at Run; coming is the part that computes.
+// Package next implements the next command, which lists the upcoming runs of CronJobs.
 package next
 
 import (
@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 	batchv1 "k8s.io/api/batch/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -32,7 +33,7 @@ const (
 	maxCount     = 10_000
 )
 
-// Options is what the command line asks for.
+// Options holds the parsed command line.
 type Options struct {
 	Factory       *command.Factory
 	Refs          []workload.Ref // none: all
@@ -48,18 +49,19 @@ func NewCommand(f *command.Factory, run func(context.Context, *Options) error) *
 	var from, to string
 	cmd := &cobra.Command{
 		Use:   "next [CRONJOB...]",
-		Short: "List when CronJobs are due next",
-		Long: `List the coming due times of CronJobs, all in one timeline, in the zone of each schedule and in UTC. Without a name all CronJobs of
-the namespace are listed.
+		Short: "List the upcoming runs of CronJobs",
+		Long: `List the upcoming runs of CronJobs in one timeline, in each schedule's time zone and in UTC. Without a name, all
+CronJobs in the namespace are listed.
 
-NOTE marks days on which the clocks change, and times that this removes, CronJobs that are suspended, and starts that a spread window moves.
-A time for --from and --to is 2026-03-29, "2026-03-29 02:30", both in UTC, 2026-03-29T02:30:00+02:00, or a span from now, like 48h.
+NOTE marks daylight saving time changes, the runs that they remove, suspended CronJobs, and starts delayed by a spread.
+--from and --to accept 2026-03-29 or "2026-03-29 02:30" (both UTC), 2026-03-29T02:30:00+02:00, or a duration from now
+such as 48h. A warning on standard error reports a list that is truncated before --to.
 
 ` + command.ExitCodesHelp(command.ExitOK, command.ExitFailed, command.ExitDeleted, command.ExitUsage, command.ExitUnreachable),
 		Example: `  # The next five runs of the CronJob backup
   drover next backup -c 5
 
-  # Everything that is due in the night of the change to summer time
+  # All runs in the night when daylight saving time starts
   drover next -A --from "2026-03-28 22:00" --to "2026-03-29 06:00"`,
 		ValidArgsFunction: pick.CompleteKind(f, "cronjob"),
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -67,10 +69,10 @@ A time for --from and --to is 2026-03-29, "2026-03-29 02:30", both in UTC, 2026-
 		},
 		RunE: func(cmd *cobra.Command, _ []string) error { return run(cmd.Context(), o) },
 	}
-	cmd.Flags().IntVarP(&o.Count, "count", "c", o.Count, "how many due times, all CronJobs together")
+	cmd.Flags().IntVarP(&o.Count, "count", "c", o.Count, "number of runs to list, across all CronJobs")
 	cmd.Flags().StringVar(&from, "from", "", "list from this time on (default: now)")
-	cmd.Flags().StringVar(&to, "to", "", "list up to this time; without -c as many as there are, 10000 at most")
-	cmd.Flags().BoolVarP(&o.AllNamespaces, "all-namespaces", "A", false, "CronJobs of all namespaces")
+	cmd.Flags().StringVar(&to, "to", "", "list up to this time; without -c, at most 10000 runs are listed")
+	cmd.Flags().BoolVarP(&o.AllNamespaces, "all-namespaces", "A", false, "list CronJobs in all namespaces")
 	printer.AddRecordFlag(cmd, &o.Output)
 	return cmd
 }
@@ -99,7 +101,7 @@ func (o *Options) parse(args []string, from, to string, counted bool) error {
 	case o.Count < 1 || o.Count > maxCount:
 		return command.Usagef("--count %d: use 1 to %d", o.Count, maxCount)
 	case !o.To.IsZero() && !o.To.After(o.From):
-		return command.Usagef("--to lies before --from")
+		return command.Usagef("--to must be after --from")
 	}
 	if err := printer.CheckRecord(o.Output); err != nil {
 		return &command.Error{Err: err, Code: command.ExitUsage}
@@ -120,13 +122,13 @@ func parseTime(text string, now time.Time) (time.Time, error) {
 			return t, nil
 		}
 	}
-	return time.Time{}, fmt.Errorf(`write 2026-03-29, "2026-03-29 02:30", 2026-03-29T02:30:00+02:00 or a span like 48h`)
+	return time.Time{}, fmt.Errorf(`write 2026-03-29, "2026-03-29 02:30", 2026-03-29T02:30:00+02:00 or a duration such as 48h`)
 }
 
 // Due is one line of the list.
 type Due struct {
 	Namespace string    `json:"namespace"`
-	Kind      string    `json:"kind,omitempty"` // cronvcjob for a CronJob of Volcano
+	Kind      string    `json:"kind,omitempty"` // cronvcjob for a Volcano CronJob
 	CronJob   string    `json:"cronJob"`
 	Due       time.Time `json:"due"` // in the zone of the schedule
 	UTC       time.Time `json:"utc"`
@@ -141,7 +143,7 @@ func (d Due) name() string {
 	return d.Kind + "/" + d.CronJob
 }
 
-// Run lists the due times.
+// Run lists the scheduled times.
 func Run(ctx context.Context, o *Options) error {
 	crons, err := o.find(ctx)
 	if err != nil {
@@ -153,24 +155,32 @@ func Run(ctx context.Context, o *Options) error {
 		return nil
 	}
 	var all []Due
+	limit, cutoff := o.Count+1, o.To // one extra run reveals truncation
 	for i := range crons {
 		c := crons[i]
 		if late := o.overdue(c); late != "" {
 			f.Printf("Warning: %s/%s: %s\n", c.Namespace, c.Name, late)
 		}
-		due, problem := o.coming(c.CronJob)
+		due, problem := o.upcoming(c.CronJob, limit, cutoff)
 		if problem != "" {
 			f.Printf("%s/%s: %s\n", c.Namespace, c.Name, problem)
 		}
 		for i := range due {
 			due[i].Kind = c.kind
 		}
-		all = append(all, due...)
+		// Trimming as we go bounds memory, and the cutoff bounds the work for the remaining CronJobs.
+		if all = append(all, due...); len(all) > 2*limit {
+			all = earliest(all, limit)
+			cutoff = all[limit-1].Start
+		}
 	}
-	slices.SortStableFunc(all, func(a, b Due) int {
-		return cmp.Or(a.Start.Compare(b.Start), cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.CronJob, b.CronJob))
-	})
-	all = all[:min(len(all), o.Count)]
+	if all = earliest(all, limit); len(all) > o.Count {
+		if !o.To.IsZero() {
+			defer f.Printf("Warning: the list is truncated after %s, before --to; it continues at --from %s\n",
+				english.Plural(o.Count, "run", ""), all[o.Count].Start.UTC().Format(time.RFC3339))
+		}
+		all = all[:o.Count]
+	}
 	if o.Output != "" {
 		return printer.Records(f.Streams.Out, o.Output, all, func(d Due) string { return d.UTC.Format(time.RFC3339) })
 	}
@@ -190,6 +200,14 @@ func Run(ctx context.Context, o *Options) error {
 		table.Row(cells...)
 	}
 	return table.Flush()
+}
+
+// earliest sorts runs by start time and returns the first n.
+func earliest(runs []Due, n int) []Due {
+	slices.SortStableFunc(runs, func(a, b Due) int {
+		return cmp.Or(a.Start.Compare(b.Start), cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.CronJob, b.CronJob))
+	})
+	return runs[:min(len(runs), n)]
 }
 
 func in(d time.Duration) string {
@@ -229,7 +247,7 @@ func (o *Options) find(ctx context.Context) ([]found, error) {
 	for _, ref := range o.Refs {
 		c, err := ref.Kind.Open(client, namespace).Get(ctx, ref.Name, metav1.GetOptions{})
 		if err != nil {
-			return nil, pick.Explain(ctx, f, ref, "finding the due times of", err)
+			return nil, pick.Explain(ctx, f, ref, "listing the runs of", err)
 		}
 		crons = append(crons, foundOf(ref.Kind, c))
 	}
@@ -258,8 +276,7 @@ func (o *Options) find(ctx context.Context) ([]found, error) {
 // usualLateness is how long a start may take before it is worth a warning that it has not happened.
 const usualLateness = 10 * time.Second
 
-// overdue tells of a due time that lies before now and would be started if the controller looked at the CronJob. That happens after an edit
-// of the schedule: the controller waits for the next due time, but any other edit has it look. "" where there is none.
+// overdue describes a past scheduled time that the next sync would start, or returns "". A schedule edit can leave one.
 func (o *Options) overdue(c found) string {
 	now := o.Factory.Clock.Now()
 	kind := workload.Lookup(cmp.Or(c.kind, "cronjob"))
@@ -272,12 +289,12 @@ func (o *Options) overdue(c found) string {
 		plan.Start[0].Due.Format("Mon 2006-01-02 15:04:05 MST"), cronjob.AnnotationOnEdit)
 }
 
-// coming returns the due times of one CronJob, o.Count at most, or why there are none.
-func (o *Options) coming(facts *cronjob.CronJob) (due []Due, problem string) {
+// upcoming returns up to limit runs of one CronJob that start by cutoff (zero for no cutoff), or why it has none.
+func (o *Options) upcoming(facts *cronjob.CronJob, limit int, cutoff time.Time) (due []Due, problem string) {
 	rules := cronjob.Read(facts, time.LoadLocation, o.Factory.ControllerZone())
 	s := rules.Schedule()
 	if s == nil {
-		return nil, fmt.Sprintf("the schedule %q cannot be read", facts.Spec.Schedule)
+		return nil, fmt.Sprintf("the schedule %q is invalid", facts.Spec.Schedule)
 	}
 	zone := s.Zone()
 	at := workload.NextDue(facts, rules, o.From.Add(-rules.Offset()-1)) // what is due at From belongs to it
@@ -285,9 +302,9 @@ func (o *Options) coming(facts *cronjob.CronJob) (due []Due, problem string) {
 		return nil, "it is never due"
 	}
 	before := o.From
-	for ; len(due) < o.Count && !at.IsZero(); before, at = at, s.Next(at) {
+	for ; len(due) < limit && !at.IsZero(); before, at = at, s.Next(at) {
 		start := at.Add(rules.Offset())
-		if !o.To.IsZero() && start.After(o.To) {
+		if !cutoff.IsZero() && start.After(cutoff) {
 			break
 		}
 		local := at.In(zone)
@@ -309,7 +326,7 @@ func (o *Options) coming(facts *cronjob.CronJob) (due []Due, problem string) {
 	return due, ""
 }
 
-// lostBetween says which due times a change of the clocks has removed between two that it has left, "" where none.
+// lostBetween says which scheduled times a change of the clocks has removed between two that it has left, "" where none.
 func lostBetween(s *schedule.Schedule, before, at time.Time) string {
 	if _, change := before.In(at.Location()).ZoneBounds(); change.IsZero() || change.After(at) {
 		return ""

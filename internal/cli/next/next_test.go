@@ -37,6 +37,8 @@ func TestCommand(t *testing.T) {
 		"all-namespaces":   {"-A", "-c", "4"},
 		"summer-time":      {"backup", "--from", "2000-03-25", "--to", "2000-03-28"},
 		"winter-time":      {"backup", "--from", "2000-10-28", "--to", "2000-10-30"},
+		"truncated":        {"--to", "1000h", "-c", "2"},
+		"exactly-full":     {"backup", "--to", "48h", "-c", "2"},
 		"chained":          {"chained", "-c", "3"},
 		"of-the-past":      {"chained", "-c", "2", "--from", "-5h"},
 		"due-at-from":      {"backup", "--from", "2000-01-02T02:30:00+01:00", "-c", "1"},

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package suspend has the commands that suspend work and resume it. Start reading at Run.
+// Package suspend implements the suspend and resume commands.
 package suspend
 
 import (
@@ -9,7 +9,9 @@ import (
 	"fmt"
 
 	"github.com/spf13/cobra"
+	batchv1 "k8s.io/api/batch/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes"
 
@@ -17,9 +19,10 @@ import (
 	"github.com/drover-dev/drover/internal/cli/command"
 	"github.com/drover-dev/drover/internal/cli/pick"
 	"github.com/drover-dev/drover/internal/cli/workload"
+	"github.com/drover-dev/drover/internal/core/cronjob"
 )
 
-// Options is what the command line asks for.
+// Options holds the parsed command line.
 type Options struct {
 	Factory *command.Factory
 	Pick    pick.Pick
@@ -30,11 +33,12 @@ type Options struct {
 func NewCommand(f *command.Factory, run func(context.Context, *Options) error) *cobra.Command {
 	return newCommand(&Options{Factory: f, Suspend: true}, run, cobra.Command{
 		Use:   "suspend TARGET...",
-		Short: "Suspend work: its pods are stopped, it keeps what it has done",
-		Long: `Suspend work. The running pods of a Job are deleted; what has succeeded stays so. A suspended CronJob starts no Jobs; those
-that run go on. "drover resume" lets it go on.
+		Short: "Suspend Jobs and CronJobs",
+		Long: `Suspend Jobs and CronJobs until "drover resume". A Job's running pods are deleted, and its completions are kept.
+A CronJob starts no new Jobs, and its active Jobs continue. An adopted CronJob is suspended through the annotation
+drover.dev/suspend, because its spec.suspend is always true.
 
-A target is NAME or TYPE/NAME. Work that has ended cannot be suspended.`,
+A target is NAME or TYPE/NAME. A finished Job cannot be suspended.`,
 		Example: `  # Suspend two Jobs, then all of a batch
   drover suspend pi job/render
   drover suspend jobs -l batch=nightly`,
@@ -45,11 +49,11 @@ A target is NAME or TYPE/NAME. Work that has ended cannot be suspended.`,
 func NewResumeCommand(f *command.Factory, run func(context.Context, *Options) error) *cobra.Command {
 	return newCommand(&Options{Factory: f}, run, cobra.Command{
 		Use:   "resume TARGET...",
-		Short: "Let suspended work go on",
-		Long: `Let suspended work go on where it was.
+		Short: "Resume suspended Jobs and CronJobs",
+		Long: `Resume suspended Jobs and CronJobs. A Job continues with its remaining completions.
 
 A target is NAME or TYPE/NAME.`,
-		Example: `  # Let the Job pi go on
+		Example: `  # Resume the Job pi
   drover resume pi`,
 	})
 }
@@ -64,8 +68,7 @@ func newCommand(o *Options, run func(context.Context, *Options) error, c cobra.C
 	return cmd
 }
 
-// Run suspends or resumes every target, prints each on a line, and returns what went wrong with those that could not be
-// changed.
+// Run suspends or resumes every target, prints each on a line, and returns the errors.
 func Run(ctx context.Context, o *Options) error {
 	f := o.Factory
 	client, err := f.Kubernetes()
@@ -90,7 +93,7 @@ func Run(ctx context.Context, o *Options) error {
 	return pick.Each(ctx, f, refs, func(ctx context.Context, ref workload.Ref) (string, error) {
 		done, err := o.change(ctx, client, ref.Kind.Open(client, namespace), ref)
 		if len(o.Pick.Refs) == 0 && errors.Is(err, errCannot) {
-			return "", nil // nobody has named it
+			return "", nil // matched by a selector, not named
 		}
 		if err != nil {
 			return "", pick.Explain(ctx, f, ref, doing, err)
@@ -99,10 +102,10 @@ func Run(ctx context.Context, o *Options) error {
 	})
 }
 
-// errCannot says of work that it cannot be suspended or resumed.
+// errCannot marks an object that cannot be suspended or resumed.
 var errCannot = errors.New("")
 
-// change suspends or resumes one object and returns what became of it: "suspended", "already suspended".
+// change suspends or resumes one object and returns the result to print: "suspended", "already suspended".
 func (o *Options) change(ctx context.Context, kube kubernetes.Interface, client workload.Client, ref workload.Ref) (string, error) {
 	if ref.Kind.SuspendPatch == nil && ref.Kind.Command == nil {
 		return "", fmt.Errorf("a %s cannot be suspended%w", ref.Kind.Name, errCannot)
@@ -126,10 +129,21 @@ func (o *Options) change(ctx context.Context, kube kubernetes.Interface, client 
 		}
 		return "is being resumed", ref.Kind.Command(ctx, kube, before, string(batch.ResumeJobAction))
 	}
-	_, err = client.Patch(ctx, ref.Name, types.MergePatchType, ref.Kind.SuspendPatch(o.Suspend),
-		metav1.PatchOptions{FieldManager: command.FieldManager})
+	_, err = client.Patch(ctx, ref.Name, types.MergePatchType, o.patch(ref.Kind, before), metav1.PatchOptions{FieldManager: command.FieldManager})
 	if o.Suspend {
 		return "suspended", err
 	}
 	return "resumed", err
+}
+
+// patch returns the merge patch for an object. On a CronJob that is marked for Drover, spec.suspend selects the controller
+// and stops nothing.
+func (o *Options) patch(kind *workload.Kind, object runtime.Object) []byte {
+	switch c, ok := object.(*batchv1.CronJob); {
+	case !ok || c.Annotations[cronjob.AnnotationScheduledBy] != cronjob.ScheduledByDrover:
+		return kind.SuspendPatch(o.Suspend)
+	case o.Suspend:
+		return fmt.Appendf(nil, `{"metadata":{"annotations":{%q:"true"}},"spec":{"suspend":true}}`, cronjob.AnnotationSuspend)
+	}
+	return fmt.Appendf(nil, `{"metadata":{"annotations":{%q:null}}}`, cronjob.AnnotationSuspend)
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package trigger is the command that starts a Job of a CronJob now. Start reading at Run.
+// Package trigger implements the trigger command, which creates a Job from a CronJob.
 package trigger
 
 import (
@@ -9,17 +9,17 @@ import (
 	"fmt"
 
 	"github.com/spf13/cobra"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
 	"github.com/drover-dev/drover/internal/cli/command"
 	"github.com/drover-dev/drover/internal/cli/pick"
 	"github.com/drover-dev/drover/internal/cli/workload"
+	"github.com/drover-dev/drover/internal/controller/reconcile"
 	"github.com/drover-dev/drover/internal/core/cronjob"
 )
 
-// Options is what the command line asks for.
+// Options holds the parsed command line.
 type Options struct {
 	Factory            *command.Factory
 	Ref                workload.Ref
@@ -31,12 +31,13 @@ func NewCommand(f *command.Factory, run func(context.Context, *Options) error) *
 	o := &Options{Factory: f}
 	cmd := &cobra.Command{
 		Use:   "trigger CRONJOB",
-		Short: "Start a Job of a CronJob now",
-		Long: `Start a Job of a CronJob now, suspended or not. Its due times stay as they are. The Job is kept within the CronJob's history limits.
+		Short: "Create a Job from a CronJob now",
+		Long: `Create a Job from a CronJob now, even if it is suspended. The schedule is not affected. The Job counts toward the
+CronJob's history limits.
 
-With --respect-concurrency the concurrency policy holds for it as if it were due: under Forbid it is not started while another
-Job is active, under Replace it takes the place of that; and due times regard it while it runs. Without, it runs beside all others,
-as what "kubectl create job --from" makes.
+By default the Job runs alongside any others, like one from "kubectl create job --from". With --respect-concurrency it
+is treated like a scheduled run: Forbid rejects it while another Job is active, Replace deletes that Job, and later
+scheduled runs count it as active.
 
 ` + command.ExitCodesHelp(command.ExitOK, command.ExitFailed, command.ExitDeleted, command.ExitUsage, command.ExitUnreachable),
 		Example: `  # Run the backup now, and wait for it
@@ -55,7 +56,7 @@ as what "kubectl create job --from" makes.
 		},
 		RunE: func(cmd *cobra.Command, _ []string) error { return run(cmd.Context(), o) },
 	}
-	cmd.Flags().BoolVar(&o.RespectConcurrency, "respect-concurrency", false, "start it only as the concurrency policy allows")
+	cmd.Flags().BoolVar(&o.RespectConcurrency, "respect-concurrency", false, "apply the CronJob's concurrency policy")
 	return cmd
 }
 
@@ -92,7 +93,7 @@ func Run(ctx context.Context, o *Options) error {
 		err := jobs.Delete(ctx, d.Name, metav1.DeleteOptions{
 			PropagationPolicy: ptr.To(metav1.DeletePropagationBackground), Preconditions: &metav1.Preconditions{UID: &d.UID},
 		})
-		if err != nil && !apierrors.IsNotFound(err) && !apierrors.IsConflict(err) {
+		if err != nil && !reconcile.IsGone(err) {
 			return pick.Wrap(f, o.Ref, "replacing "+d.Name+" of", err)
 		}
 		f.Printf("%s deleted, to be replaced\n", kind.Qualified(d.Name))

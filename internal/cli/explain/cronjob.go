@@ -1,0 +1,115 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package explain
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/dustin/go-humanize/english"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/duration"
+	"k8s.io/client-go/kubernetes"
+
+	"github.com/drover-dev/drover/internal/cli/workload"
+	"github.com/drover-dev/drover/internal/core/cronjob"
+)
+
+const (
+	cronRecentRuns = 3
+	cronWarnings   = 3
+	// cronLedgerSize is roughly the size in bytes of a full run history.
+	cronLedgerSize = 1024
+)
+
+// CronJob explains a batch/v1 or Volcano CronJob: which controller schedules it, how its latest runs went, and what
+// happens next. now must be in the time zone of schedules that set none.
+func CronJob(ctx context.Context, client kubernetes.Interface, namespace string, ref workload.Ref, now time.Time) (string, error) {
+	o, _, err := workload.Observe(ctx, client, namespace, ref, now)
+	if err != nil {
+		return "", err
+	}
+	var warnings []corev1.Event
+	selector := "type=Warning,involvedObject.uid=" + string(o.CronJob.UID)
+	if list, err := client.CoreV1().Events(namespace).List(ctx, metav1.ListOptions{FieldSelector: selector}); err == nil {
+		warnings = list.Items // optional: the user may not be allowed to list events
+	}
+	return cronJobText(o, warnings), nil
+}
+
+func cronJobText(o cronjob.Observed, warnings []corev1.Event) string {
+	var b strings.Builder
+	line := func(label, format string, args ...any) {
+		fmt.Fprintf(&b, "  %-9s %s\n", label, fmt.Sprintf(format, args...))
+	}
+	at := func(t time.Time) string { return t.UTC().Format(time.RFC3339) }
+	c, summary := o.CronJob, cronjob.Summarize(o)
+
+	fmt.Fprintf(&b, "%s %s\n", c.Name, cronJobState(o))
+	if s := o.Rules.Schedule(); s != nil {
+		line("schedule", "%s (%s)", s, s.Describe())
+	}
+	line("policy", "%s, %s", o.Rules.Concurrency(), english.Plural(len(c.Status.Active), "active Job", ""))
+	history := cronjob.History(o)
+	for _, t := range history[max(0, len(history)-cronRecentRuns):] {
+		when := at(t.Due)
+		if t.Count > 1 {
+			when += fmt.Sprintf(" and %d more", t.Count-1)
+		}
+		parts := slices.DeleteFunc([]string{t.String(), t.Job(c.Name), string(t.Result), t.Why()}, func(s string) bool { return s == "" })
+		line("run", "%s %s", when, strings.Join(parts, "; "))
+	}
+	if !summary.LastSuccess.IsZero() {
+		line("succeeded", "last at %s", at(summary.LastSuccess))
+	}
+	if !summary.LastFailure.IsZero() {
+		line("failed", "last at %s", at(summary.LastFailure))
+	}
+	switch next := summary.NextRun; {
+	case next.IsZero():
+		line("next", "no run is planned")
+	case next.Before(o.Now):
+		line("next", "overdue since %s (%s)", at(next), duration.HumanDuration(o.Now.Sub(next)))
+	default:
+		line("next", "%s (in %s)", at(next), duration.HumanDuration(next.Sub(o.Now)))
+	}
+	for _, err := range o.Rules.Problems() {
+		line("warning", "%v", err)
+	}
+	if cronjob.LedgerRoom(c) < cronLedgerSize {
+		line("warning", "its annotations are close to the 256 KiB limit, so the run history is shortened or not stored")
+	}
+	// Annotations are covered above, and the built-in controller often sees Drover's Job before the status lists it.
+	warnings = slices.DeleteFunc(warnings, func(e corev1.Event) bool {
+		return e.Reason == "InvalidAnnotation" || c.Adopted && e.Reason == "UnexpectedJob"
+	})
+	slices.SortStableFunc(warnings, func(a, b corev1.Event) int { return a.LastTimestamp.Compare(b.LastTimestamp.Time) })
+	for _, e := range warnings[max(0, len(warnings)-cronWarnings):] {
+		line("event", "%s %s: %s", at(e.LastTimestamp.Time), e.Reason, e.Message)
+	}
+	return b.String()
+}
+
+func cronJobState(o cronjob.Observed) string {
+	switch c := o.CronJob; {
+	case c.Deleting:
+		return "is being deleted"
+	case c.Adopted && c.Spec.Suspend:
+		return "is adopted by Drover and suspended by the annotation " + cronjob.AnnotationSuspend
+	case c.Spec.Suspend:
+		return "is suspended"
+	case cronjob.AdoptionConfirmed(c):
+		return "is adopted and scheduled by Drover; spec.suspend only stops the built-in controller"
+	case c.Adopted:
+		return "is marked for adoption, but no Drover controller has confirmed it; without one it does not run"
+	case o.Rules.Role() == cronjob.Observer:
+		return "is scheduled by the built-in controller"
+	case cronjob.LastScheduledByDrover(c):
+		return "is scheduled by Drover"
+	}
+	return "is active; Drover has not recorded any run of it"
+}

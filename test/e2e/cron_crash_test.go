@@ -42,7 +42,7 @@ func TestKillingEverythingAroundDueTimesStartsEachOnce(t *testing.T) {
 	p := plane.Start(t, options)
 	ctx := t.Context()
 	crons := p.Client().BatchV1().CronJobs("default")
-	begin := time.Now().Truncate(time.Second).Add(20*time.Second - cronPeriod) // as if they had started before
+	begin := time.Now().Truncate(time.Second).Add(8*time.Second - cronPeriod) // as if they had started before
 	for i := range cronCount {
 		name := fmt.Sprintf("c%02d", i)
 		if _, err := crons.Create(ctx, restingCronJob(name), metav1.CreateOptions{}); err != nil {

@@ -23,6 +23,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/apimachinery/pkg/util/yaml"
 	"k8s.io/client-go/kubernetes"
+	"k8s.io/client-go/util/retry"
 
 	"github.com/drover-dev/drover/internal/testutil/plane"
 )
@@ -96,6 +97,24 @@ func (s *scheduled) apply() {
 		s.crons[i], err = s.client.BatchV1().CronJobs(s.ns).Create(s.ctx, c, metav1.CreateOptions{})
 		s.must(err)
 	}
+}
+
+// backdate makes the current minute count as not yet run, which saves waiting for the next. It returns the new lastScheduleTime.
+func (s *scheduled) backdate() time.Time {
+	s.t.Helper()
+	last := s.crons[0].CreationTimestamp.Truncate(time.Minute).Add(-time.Second)
+	for i := range s.crons {
+		s.must(retry.RetryOnConflict(retry.DefaultBackoff, func() error {
+			c := s.cron(i)
+			if c.Status.LastScheduleTime != nil {
+				return nil // a minute has begun since it was created
+			}
+			c.Status.LastScheduleTime = &metav1.Time{Time: last}
+			_, err := s.client.BatchV1().CronJobs(s.ns).UpdateStatus(s.ctx, c, metav1.UpdateOptions{})
+			return err
+		}))
+	}
+	return last
 }
 
 func (s *scheduled) config(name string, data map[string]string) {
@@ -199,17 +218,19 @@ func (s *scheduled) log(job string) string {
 // TestPublishedCronJobsDoWhatTheyDoInKubernetes runs manifests that other projects publish. What must come of each was seen with
 // Kubernetes v1.37.2. Schedules of days are edited to minutes, and runs of minutes are shortened, so that the test ends today.
 func TestPublishedCronJobsDoWhatTheyDoInKubernetes(t *testing.T) {
+	t.Parallel()
 	p := plane.Start(t, plane.Options{})
 	const completed = "SuccessCriteriaMet/CompletionsReached Complete/CompletionsReached succeeded=1"
 	const everyMinute = "* * * * *"
 	cases := map[string]func(s *scheduled){
 		"forbid.yaml": func(s *scheduled) {
-			s.runs(0, "sleep", "70")
+			s.runs(0, "sh", "-c", "sleep $((70 - $(date +%s) % 60))") // until 10 s into the next minute
 			s.pod(0).Containers[0].LivenessProbe = nil
 			s.pod(0).SecurityContext = &corev1.PodSecurityContext{RunAsUser: new(int64(someUser))}
 			s.crons[0].Spec.Schedule = everyMinute
 			s.config("descheduler-policy-configmap", map[string]string{"policy.yaml": ""})
 			s.apply()
+			s.backdate()
 			var first batchv1.Job
 			s.await("the first run", func() bool {
 				for _, j := range s.jobs() {
@@ -218,8 +239,7 @@ func TestPublishedCronJobsDoWhatTheyDoInKubernetes(t *testing.T) {
 				return first.Name != ""
 			})
 			s.awaitEnd(first.Name, completed)
-			due := first.CreationTimestamp.Truncate(time.Minute).Add(time.Minute)
-			missed := s.ofMinute(0, due)
+			missed := s.ofMinute(0, s.jobs()[first.Name].Status.CompletionTime.Time)
 			s.await("the run that was due meanwhile", func() bool { return s.jobs()[missed].Name != "" })
 			jobs := s.jobs()
 			if start, end := jobs[missed].CreationTimestamp, jobs[first.Name].Status.CompletionTime; start.Before(end) {
@@ -232,6 +252,7 @@ func TestPublishedCronJobsDoWhatTheyDoInKubernetes(t *testing.T) {
 			s.crons[0].Spec.Schedule = everyMinute
 			s.config("osd-rebalance-infra-nodes", map[string]string{"entrypoint": ""})
 			s.apply()
+			s.backdate()
 			var first batchv1.Job
 			s.await("the first run", func() bool {
 				for _, j := range s.jobs() {
@@ -289,8 +310,8 @@ func TestPublishedCronJobsDoWhatTheyDoInKubernetes(t *testing.T) {
 		"step-ranges-pair.yaml": func(s *scheduled) {
 			s.runs(0, "true")
 			s.runs(1, "true")
-			begin := time.Now()
 			s.apply()
+			begin := s.backdate()
 			owner := func(at time.Time) string {
 				switch m := at.Minute(); {
 				case m >= 50:
@@ -359,8 +380,8 @@ func TestPublishedCronJobsDoWhatTheyDoInKubernetes(t *testing.T) {
 			s.pod(0).SecurityContext = &corev1.PodSecurityContext{RunAsUser: new(int64(someUser))}
 			s.crons[0].Spec.Schedule = everyMinute
 			s.apply()
-			second := time.Now().Truncate(time.Minute).Add(2 * time.Minute)
-			s.await("two minutes to pass", func() bool { return time.Now().After(second) })
+			second := s.backdate().Add(time.Minute + 3*time.Second)
+			s.await("two scheduled times to pass", func() bool { return time.Now().After(second) })
 			if jobs, told := s.jobs(), s.events(0); len(jobs)+len(told) > 0 {
 				s.t.Errorf("while suspended there are the Jobs %v and the events %q", jobs, told)
 			}

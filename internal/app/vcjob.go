@@ -12,9 +12,9 @@ import (
 
 func (c *Controllers) addVCJob(cfg config.Controllers, d volcanoDeps) error {
 	if cfg.Runs("vcjob") {
-		jobs := vcjob.VCJobConfig{Workers: cfg.VCJobWorkers}
+		jobs := vcjob.Config{Workers: cfg.VCJobWorkers}
 		jobs.Options.Own, jobs.Options.Native = cfg.Gang == config.GangNone || d.native, d.native
-		p, err := vcjob.NewVCJobController(jobs, d.kube, d.vc, c.kinds, d.caches, d.recorder, clock.RealClock{}, c.log.With("controller", "vcjob"))
+		p, err := vcjob.New(jobs, d.kube, d.vc, c.kinds, d.caches, d.recorder, clock.RealClock{}, c.log.With("controller", "vcjob"))
 		if err := d.add("vcjob", kindsServed, p, err); err != nil {
 			return err
 		}
@@ -24,7 +24,7 @@ func (c *Controllers) addVCJob(cfg config.Controllers, d volcanoDeps) error {
 
 func (c *Controllers) addJobFlow(cfg config.Controllers, d volcanoDeps) error {
 	if cfg.Runs("jobflow") {
-		p, err := jobflow.NewJobFlowController(jobflow.JobFlowConfig{}, d.vc, c.kinds, d.caches, d.recorder, clock.RealClock{}, c.log.With("controller", "jobflow"))
+		p, err := jobflow.New(jobflow.Config{}, d.vc, c.kinds, d.caches, d.recorder, clock.RealClock{}, c.log.With("controller", "jobflow"))
 		if err := d.add("jobflow", flowsServed, p, err); err != nil {
 			return err
 		}

@@ -18,14 +18,14 @@ import (
 	"github.com/drover-dev/drover/internal/kubeclient/volcano/client"
 )
 
-// flowAPI is what a JobFlowController asks of the API server. Errors are those of client-go.
+// flowAPI is what a Controller asks of the API server. Errors are those of client-go.
 type flowAPI interface {
 	// Flow reads a JobFlow from the API server itself.
 	Flow(ctx context.Context, namespace, name string) (*flow.JobFlow, error)
 	// StoreFlowStatus writes f.Status, provided that the stored JobFlow has f's resource version, and returns what is stored then.
-	StoreFlowStatus(ctx context.Context, f *flow.JobFlow) (*flow.JobFlow, error)
+	StoreFlowStatus(ctx context.Context, before, f *flow.JobFlow) (*flow.JobFlow, error)
 	// StoreTemplateStatus does the same for a JobTemplate.
-	StoreTemplateStatus(ctx context.Context, t *flow.JobTemplate) error
+	StoreTemplateStatus(ctx context.Context, before, t *flow.JobTemplate) error
 
 	// Job reads a Job from the API server itself.
 	Job(ctx context.Context, namespace, name string) (*batch.Job, error)
@@ -41,14 +41,12 @@ func (c flowClient) Flow(ctx context.Context, namespace, name string) (*flow.Job
 	return c.vc.JobFlows(namespace).Get(ctx, name, metav1.GetOptions{})
 }
 
-func (c flowClient) StoreFlowStatus(ctx context.Context, f *flow.JobFlow) (*flow.JobFlow, error) {
-	f.APIVersion, f.Kind = flow.GroupVersion.String(), "JobFlow"
-	return c.vc.JobFlows(f.Namespace).UpdateStatus(ctx, f, metav1.UpdateOptions{})
+func (c flowClient) StoreFlowStatus(ctx context.Context, before, f *flow.JobFlow) (*flow.JobFlow, error) {
+	return c.vc.JobFlows(f.Namespace).PatchChanges(ctx, before, f, "status")
 }
 
-func (c flowClient) StoreTemplateStatus(ctx context.Context, t *flow.JobTemplate) error {
-	t.APIVersion, t.Kind = flow.GroupVersion.String(), "JobTemplate"
-	_, err := c.vc.JobTemplates(t.Namespace).UpdateStatus(ctx, t, metav1.UpdateOptions{})
+func (c flowClient) StoreTemplateStatus(ctx context.Context, before, t *flow.JobTemplate) error {
+	_, err := c.vc.JobTemplates(t.Namespace).PatchChanges(ctx, before, t, "status")
 	return err
 }
 

@@ -3,6 +3,7 @@
 package jobflow
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,39 +24,28 @@ import (
 	"github.com/drover-dev/drover/internal/kubeclient/volcano/client"
 )
 
-// JobFlowConfig says how a JobFlowController works. The zero value of each field means its default.
-type JobFlowConfig struct {
-	// Workers is how many JobFlows are looked at at once; default 8.
+const (
+	defaultWorkers = 8
+	// statusDelay is how long changes of a Job other than its phase are coalesced.
+	statusDelay = time.Second
+)
+
+// Config configures a Controller.
+type Config struct {
+	// Workers is the number of JobFlows to reconcile concurrently; 0 means 8.
 	Workers int
-	// BatchPeriod is how long news of a Job that change no phase wait for more; default 1 s.
-	BatchPeriod time.Duration
 }
 
-func (c JobFlowConfig) withDefaults() JobFlowConfig {
-	if c.Workers == 0 {
-		c.Workers = 8
-	}
-	if c.BatchPeriod == 0 {
-		c.BatchPeriod = time.Second
-	}
-	return c
-}
-
-// Validate reports every setting that makes no sense.
-func (c JobFlowConfig) Validate() error {
-	var errs []error
+// Validate returns an error for invalid settings.
+func (c Config) Validate() error {
 	if c.Workers < 0 {
-		errs = append(errs, fmt.Errorf("workers: %d is negative", c.Workers))
+		return fmt.Errorf("workers: %d is negative", c.Workers)
 	}
-	if c.BatchPeriod < 0 {
-		errs = append(errs, fmt.Errorf("batch period: %v is negative", c.BatchPeriod))
-	}
-	return errors.Join(errs...)
+	return nil
 }
 
-// JobFlowController runs JobFlows of Volcano, and keeps the status of their JobTemplates.
-type JobFlowController struct {
-	cfg    JobFlowConfig
+// Controller runs JobFlows of Volcano, and keeps the status of their JobTemplates.
+type Controller struct {
 	api    flowAPI
 	prober prober
 	events reconcile.EventSink
@@ -70,20 +60,20 @@ type JobFlowController struct {
 	informers []cache.SharedIndexInformer // that this controller runs itself
 	caches    *informers.VolcanoCaches
 
-	queue  reconcile.KeyQueue // JobFlows
-	status reconcile.KeyQueue // JobTemplates
-	states flowStates
-	ready  chan struct{}
+	queue  reconcile.Queue // JobFlows
+	status reconcile.Queue // JobTemplates
+	states reconcile.States[types.UID, flowState]
+	runner *reconcile.Runner
 }
 
-// NewJobFlowController returns a controller that follows pods through kinds, Jobs of Volcano through caches, and JobFlows and
+// New returns a controller that follows pods through kinds, Jobs of Volcano through caches, and JobFlows and
 // JobTemplates through vc, and writes through vc. It starts nothing; kinds must be started by the caller.
-func NewJobFlowController(cfg JobFlowConfig, vc *client.Client, kinds *informers.KubeCaches, caches *informers.VolcanoCaches, events reconcile.EventSink, c clock.WithTicker, log *slog.Logger) (*JobFlowController, error) {
+func New(cfg Config, vc *client.Client, kinds *informers.KubeCaches, caches *informers.VolcanoCaches, events reconcile.EventSink, c clock.WithTicker, log *slog.Logger) (*Controller, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("configuring the JobFlow controller: %w", err)
 	}
 	registerFlowMetrics()
-	fc := newJobFlowController(cfg, flowClient{vc}, newHTTPProber(), events, c, log)
+	fc := newController(cfg, flowClient{vc}, newHTTPProber(), events, c, log)
 	pods := kinds.Pods()
 	if _, there := pods.GetIndexer().GetIndexers()[informers.PodsOfJob]; !there {
 		if err := pods.AddIndexers(informers.PodIndexers); err != nil {
@@ -119,42 +109,33 @@ func NewJobFlowController(cfg JobFlowConfig, vc *client.Client, kinds *informers
 	return fc, nil
 }
 
-func newJobFlowController(cfg JobFlowConfig, api flowAPI, p prober, events reconcile.EventSink, c clock.WithTicker, log *slog.Logger) *JobFlowController {
-	return &JobFlowController{
-		cfg: cfg.withDefaults(), api: api, prober: p, events: events, clock: c, log: log,
-		queue:  reconcile.NewLazyQueue("jobflow", reconcile.RetryDelays(), c),
-		status: reconcile.NewLazyQueue("jobtemplate", reconcile.RetryDelays(), c),
-		states: flowStates{byUID: map[types.UID]*flowState{}},
-		ready:  make(chan struct{}),
+func newController(cfg Config, api flowAPI, p prober, events reconcile.EventSink, c clock.WithTicker, log *slog.Logger) *Controller {
+	return &Controller{
+		api: api, prober: p, events: events, clock: c, log: log,
+		queue:  reconcile.NewFairQueue("jobflow", cmp.Or(cfg.Workers, defaultWorkers), c),
+		status: reconcile.NewFairQueue("jobtemplate", 1, c),
+		runner: reconcile.NewRunner(log),
 	}
 }
 
-// Run works until ctx ends, and returns when everything it started has ended.
-func (c *JobFlowController) Run(ctx context.Context) error {
-	defer c.log.Info("JobFlow controller stopped")
-	var running sync.WaitGroup
-	defer running.Wait()
-	c.caches.Run(ctx, &running)
+// Run reconciles JobFlows until ctx is canceled, and returns when all its goroutines have exited.
+func (c *Controller) Run(ctx context.Context) error {
+	return c.runner.Run(ctx, reconcile.Spec{
+		Informers: c.runInformers,
+		Synced:    c.synced,
+		Loops:     []reconcile.Loop{{Queue: c.queue, Sync: c.syncFlow}, {Queue: c.status, Sync: c.syncTemplate}},
+	})
+}
+
+func (c *Controller) runInformers(ctx context.Context, running *sync.WaitGroup) {
+	c.caches.Run(ctx, running)
 	for _, informer := range c.informers {
 		running.Go(func() { informers.Follow(ctx, informer) })
 	}
-	if !cache.WaitForCacheSync(ctx.Done(), c.synced...) {
-		return ctx.Err()
-	}
-	close(c.ready)
-	c.log.Info("JobFlow controller started", "workers", c.cfg.Workers)
-	for range c.cfg.Workers {
-		running.Go(func() { reconcile.Work(ctx, c.queue, c.syncFlow, c.log) })
-	}
-	running.Go(func() { reconcile.Work(ctx, c.status, c.syncTemplate, c.log) })
-	<-ctx.Done()
-	c.queue.ShutDown()
-	c.status.ShutDown()
-	return nil
 }
 
 // Ready is closed once the controller knows the cluster and works.
-func (c *JobFlowController) Ready() <-chan struct{} { return c.ready }
+func (c *Controller) Ready() <-chan struct{} { return c.runner.Ready() }
 
 // The indexes: JobFlows by "namespace/name" of the JobTemplates and of the Jobs that their entries mean, and Jobs by "namespace.name" of
 // their JobTemplate.
@@ -194,54 +175,55 @@ var templateIndexers = cache.Indexers{
 
 // The handlers do no work: they wake the workers, and note how Jobs were that are gone.
 
-func (c *JobFlowController) flowAdded(f *flow.JobFlow) { c.queue.Add(reconcile.KeyOf(f)) }
+func (c *Controller) flowAdded(f *flow.JobFlow) { c.queue.Add(reconcile.KeyOf(f)) }
 
-func (c *JobFlowController) flowUpdated(before, after *flow.JobFlow) {
+func (c *Controller) flowUpdated(before, after *flow.JobFlow) {
 	if reconcile.SameVersion(before, after) {
 		return
 	}
-	if state := c.states.get(after.UID); state == nil || !state.wrote(after.ResourceVersion) {
+	if state := c.states.Get(after.UID); state == nil || !state.flow.IsOwnWrite(after) {
 		c.queue.Add(reconcile.KeyOf(after))
 	}
 }
 
-func (c *JobFlowController) flowDeleted(f *flow.JobFlow) { c.states.drop(f.UID) }
+func (c *Controller) flowDeleted(f *flow.JobFlow) { c.states.Delete(f.UID) }
 
-func (c *JobFlowController) templateAdded(t *flow.JobTemplate) {
+func (c *Controller) templateAdded(t *flow.JobTemplate) {
 	c.status.Add(reconcile.KeyOf(t))
-	c.wakeFlows(flowsOfTemplate, reconcile.KeyOf(t))
+	for _, f := range c.flowsByIndex(flowsOfTemplate, reconcile.KeyOf(t)) {
+		c.queue.Add(reconcile.KeyOf(f))
+	}
 }
 
-// wakeFlows has the JobFlows looked at that an index has under a key.
-func (c *JobFlowController) wakeFlows(index, key string) {
+func (c *Controller) flowsByIndex(index, key string) []*flow.JobFlow {
 	found, err := c.flows.ByIndex(index, key)
 	if err != nil {
-		c.log.Error("JobFlows cannot be found", "index", index, "err", err)
-		return
+		c.log.Error("Listing JobFlows from the cache failed", "index", index, "err", err)
 	}
-	for _, o := range found {
-		c.queue.Add(reconcile.KeyOf(o.(*flow.JobFlow)))
+	flows := make([]*flow.JobFlow, len(found))
+	for i, o := range found {
+		flows[i] = o.(*flow.JobFlow)
 	}
+	return flows
 }
 
-// flowOf returns the key and UID of the JobFlow that controls j; "": none.
-func flowOf(j *batch.Job) (key string, id types.UID) {
-	ref := metav1.GetControllerOfNoCopy(j)
-	if !jobflow.IsOwner(ref) {
-		return "", ""
+// flowOf returns the key of the JobFlow that controls j, or "".
+func flowOf(j *batch.Job) string {
+	if ref := metav1.GetControllerOfNoCopy(j); jobflow.IsOwner(ref) {
+		return j.Namespace + "/" + ref.Name
 	}
-	return j.Namespace + "/" + ref.Name, ref.UID
+	return ""
 }
 
-func (c *JobFlowController) jobAdded(j *batch.Job) {
-	if key, _ := flowOf(j); key != "" {
+func (c *Controller) jobAdded(j *batch.Job) {
+	if key := flowOf(j); key != "" {
 		c.queue.Add(key)
 	}
 	c.templateNews(j)
 }
 
-func (c *JobFlowController) jobUpdated(before, after *batch.Job) {
-	key, _ := flowOf(after)
+func (c *Controller) jobUpdated(before, after *batch.Job) {
+	key := flowOf(after)
 	if key == "" || reconcile.SameVersion(before, after) {
 		return
 	}
@@ -249,23 +231,24 @@ func (c *JobFlowController) jobUpdated(before, after *batch.Job) {
 		c.queue.Add(key)
 		return
 	}
-	c.queue.AddAfter(key, c.cfg.BatchPeriod)
+	c.queue.AddAfter(key, statusDelay)
 }
 
-func (c *JobFlowController) jobDeleted(j *batch.Job) {
-	if _, id := flowOf(j); id != "" {
-		if state := c.states.get(id); state != nil {
-			state.noteGone(j)
+func (c *Controller) jobDeleted(j *batch.Job) {
+	// All flows with a step of this name, not only the owner: the Job may have been orphaned, or have blocked another flow's Job.
+	for _, f := range c.flowsByIndex(flowsOfJob, reconcile.KeyOf(j)) {
+		if state := c.states.Get(f.UID); state != nil {
+			state.noteGone(j, c.clock.Now())
 		}
+		c.queue.Add(reconcile.KeyOf(f))
 	}
-	c.wakeFlows(flowsOfJob, reconcile.KeyOf(j)) // it may have been another's, in the way of ours
 	c.templateNews(j)
 }
 
 // templateNews has the status of the JobTemplate of a Job looked at.
-func (c *JobFlowController) templateNews(j *batch.Job) {
+func (c *Controller) templateNews(j *batch.Job) {
 	namespace := j.Namespace + "."
 	if of := jobflow.TemplateOf(j); len(of) > len(namespace) && of[:len(namespace)] == namespace {
-		c.status.AddAfter(j.Namespace+"/"+of[len(namespace):], c.cfg.BatchPeriod)
+		c.status.Add(j.Namespace + "/" + of[len(namespace):])
 	}
 }

@@ -37,7 +37,7 @@ import (
 // flowWorld is an API server with one JobFlow, and a controller on it that a test moves by hand.
 type flowWorld struct {
 	t       *testing.T
-	c       *JobFlowController
+	c       *Controller
 	clock   *clocktesting.FakeClock
 	version int64
 	flow    *flow.JobFlow
@@ -69,8 +69,8 @@ func (w *flowWorld) next() string {
 
 // start begins a controller that knows nothing yet, and lets it list everything.
 func (w *flowWorld) start() {
-	w.c = newJobFlowController(JobFlowConfig{}, w, w, w, w.clock, slog.New(slog.DiscardHandler))
-	for _, q := range []*reconcile.KeyQueue{&w.c.queue, &w.c.status} {
+	w.c = newController(Config{}, w, w, w, w.clock, slog.New(slog.DiscardHandler))
+	for _, q := range []*reconcile.Queue{&w.c.queue, &w.c.status} {
 		(*q).ShutDown()
 		*q = &reconciletest.ManualQueue{Clock: w.clock, Due: map[string]time.Time{}, Tries: map[string]int{}}
 	}
@@ -147,7 +147,7 @@ func (w *flowWorld) Ask(context.Context, jobflow.Question) bool { return w.up }
 
 func (w *flowWorld) Flow(context.Context, string, string) (*flow.JobFlow, error) { return w.flow, nil }
 
-func (w *flowWorld) StoreFlowStatus(_ context.Context, f *flow.JobFlow) (*flow.JobFlow, error) {
+func (w *flowWorld) StoreFlowStatus(_ context.Context, before, f *flow.JobFlow) (*flow.JobFlow, error) {
 	w.before("status")
 	err, lost := w.trouble("status")
 	if err != nil && !lost {
@@ -162,7 +162,9 @@ func (w *flowWorld) StoreFlowStatus(_ context.Context, f *flow.JobFlow) (*flow.J
 	return next, err
 }
 
-func (w *flowWorld) StoreTemplateStatus(context.Context, *flow.JobTemplate) error { return nil }
+func (w *flowWorld) StoreTemplateStatus(context.Context, *flow.JobTemplate, *flow.JobTemplate) error {
+	return nil
+}
 
 func (w *flowWorld) Job(_ context.Context, _, name string) (*batch.Job, error) {
 	if j := w.jobs[name]; j != nil {
@@ -371,9 +373,9 @@ func TestQuestionsAreAskedOverTheNetwork(t *testing.T) {
 	}
 }
 
-// FuzzJobFlowController has a controller run a flow while requests fail, answers are lost, caches are behind and processes end. No
+// FuzzController has a controller run a flow while requests fail, answers are lost, caches are behind and processes end. No
 // Job is made twice or before its targets have completed, and the flow succeeds in the end.
-func FuzzJobFlowController(f *testing.F) {
+func FuzzController(f *testing.F) {
 	for seed := range uint64(100) {
 		f.Add(seed)
 	}
@@ -456,4 +458,33 @@ func FuzzJobFlowController(f *testing.F) {
 			t.Errorf("the flow is %s in the end", got)
 		}
 	})
+}
+
+func TestAnExpiredStepDoesNotRunAgainWhileItsHandlerLags(t *testing.T) {
+	w := newFlowWorld(t, flow.Flow{Name: "a"})
+	reconciletest.Must(t, w.sync())
+	w.tellJobs()
+	reconciletest.Must(t, w.sync())
+	w.setPhase("f-a", batch.Completed)
+	w.remove("f-a")
+	reconciletest.Must(t, w.c.jobs.Delete(w.dead["f-a"]))
+	reconciletest.Must(t, w.sync())
+	w.c.jobDeleted(w.dead["f-a"])
+	reconciletest.Must(t, w.sync())
+	w.expect([]string{"f-a"}, flow.Succeed)
+}
+
+func TestDeletedJobsAreRecreatedWithBackoff(t *testing.T) {
+	w := newFlowWorld(t, flow.Flow{Name: "a"})
+	for range 100 {
+		reconciletest.Must(t, w.sync())
+		if w.tellJobs(); w.jobs["f-a"] != nil {
+			w.remove("f-a")
+			w.tellJobs()
+		}
+		w.clock.Step(time.Second)
+	}
+	if n := len(w.created); n != 9 {
+		t.Errorf("%d Jobs in 100 s, want 9", n)
+	}
 }

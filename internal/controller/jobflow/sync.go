@@ -7,10 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"sync"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/tools/cache"
 
@@ -18,40 +21,39 @@ import (
 	"github.com/drover-dev/drover/internal/apis/volcano/flow"
 	"github.com/drover-dev/drover/internal/controller/informers"
 	"github.com/drover-dev/drover/internal/controller/reconcile"
+	"github.com/drover-dev/drover/internal/core/backoff"
 	"github.com/drover-dev/drover/internal/core/jobflow"
 )
 
-// flowState is what is remembered of one JobFlow, by UID, between its syncs. All of it can be had again from the API server, but for how
-// Jobs were that are gone.
+// flowState is what the controller remembers about one JobFlow between syncs. After a restart, all but the last state of deleted Jobs
+// is rebuilt from the API server.
 type flowState struct {
-	mu      sync.Mutex
-	written string                // resource version of our last write
-	gone    map[string]*batch.Job // by name, until the stored status tells of them
+	flow reconcile.Overlay[*flow.JobFlow]
 
-	// What follows belongs to the worker that syncs the JobFlow.
+	mu           sync.Mutex
+	gone         map[string]*batch.Job // deleted Jobs by name, until the stored status includes their last state
+	replacements backoff.Replacements
 
-	stored  *flow.JobFlow         // newer than the cache
-	made    map[string]*batch.Job // by name: Jobs that the API server has and the cache may not show yet
-	deleted map[types.UID]bool    // Jobs that we have deleted
+	// Only the worker that syncs the JobFlow uses the remaining fields.
+
+	made    map[string]*batch.Job // by name: Jobs that the cache may not hold yet
+	cached  map[string]*batch.Job // by name: the flow's Jobs as last read from the cache
+	deleted map[types.UID]bool    // Jobs that the controller has deleted
 	told    map[jobflow.Event]bool
 }
 
-func (s *flowState) wrote(version string) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.written == version
+func newFlowState() *flowState {
+	return &flowState{
+		gone: map[string]*batch.Job{}, made: map[string]*batch.Job{}, cached: map[string]*batch.Job{},
+		deleted: map[types.UID]bool{}, told: map[jobflow.Event]bool{},
+	}
 }
 
-func (s *flowState) setWritten(version string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.written = version
-}
-
-func (s *flowState) noteGone(j *batch.Job) {
+func (s *flowState) noteGone(j *batch.Job, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.gone[j.Name] = j
+	s.replacements.Observe(j.Name, j.CreationTimestamp.Time, now)
 }
 
 func (s *flowState) goneJobs() map[string]*batch.Job {
@@ -71,52 +73,11 @@ func (s *flowState) forgetGone(known map[string]*batch.Job) {
 	}
 }
 
-func (s *flowState) newest(cached *flow.JobFlow) *flow.JobFlow {
-	if s.stored == nil {
-		return cached
-	}
-	if reconcile.IsAsNew(cached, s.stored) {
-		s.stored = nil
-		return cached
-	}
-	return s.stored
-}
-
-// flowStates holds the states of all JobFlows. It is safe for concurrent use.
-type flowStates struct {
-	mu    sync.Mutex
-	byUID map[types.UID]*flowState
-}
-
-func (s *flowStates) get(id types.UID) *flowState {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.byUID[id]
-}
-
-// of returns the state of a JobFlow, a new one if there was none.
-func (s *flowStates) of(id types.UID) *flowState {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	state := s.byUID[id]
-	if state == nil {
-		state = &flowState{gone: map[string]*batch.Job{}, made: map[string]*batch.Job{}, deleted: map[types.UID]bool{}, told: map[jobflow.Event]bool{}}
-		s.byUID[id] = state
-	}
-	return state
-}
-
-func (s *flowStates) drop(id types.UID) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.byUID, id)
-}
-
-// flowRounds bounds how many plans one sync carries out; what is left then is for the next.
-const flowRounds = 8
+// maxStepsPerSync bounds how many plans one sync carries out; what is left then is for the next.
+const maxStepsPerSync = 8
 
 // syncFlow looks at one JobFlow and does what is to be done now.
-func (c *JobFlowController) syncFlow(ctx context.Context, key string) error {
+func (c *Controller) syncFlow(ctx context.Context, key string) error {
 	o, exists, err := c.flows.GetByKey(key)
 	if err != nil {
 		return fmt.Errorf("reading JobFlow %s from the cache: %w", key, err)
@@ -125,14 +86,14 @@ func (c *JobFlowController) syncFlow(ctx context.Context, key string) error {
 		return nil
 	}
 	cached := o.(*flow.JobFlow)
-	s := &flowSync{c: c, key: key, state: c.states.of(cached.UID)}
-	s.flow = s.state.newest(cached)
+	state, _ := c.states.Ensure(cached.UID, newFlowState)
+	s := &flowSync{c: c, key: key, state: state, flow: state.flow.Newest(cached)}
 	return s.run(ctx)
 }
 
 // flowSync is one look at one JobFlow.
 type flowSync struct {
-	c     *JobFlowController
+	c     *Controller
 	key   string
 	state *flowState
 	flow  *flow.JobFlow // changes with every write
@@ -140,7 +101,7 @@ type flowSync struct {
 
 func (s *flowSync) run(ctx context.Context) error {
 	answers := map[jobflow.Question]bool{}
-	for round := 0; round < flowRounds; {
+	for round := 0; round < maxStepsPerSync; {
 		o, err := s.observe(answers)
 		if err != nil {
 			return err
@@ -156,6 +117,7 @@ func (s *flowSync) run(ctx context.Context) error {
 			continue // each time with more answers
 		}
 		round++
+		plan.Create = slices.DeleteFunc(plan.Create, s.backOff)
 		if len(plan.Create) == 0 && len(plan.Delete) == 0 && plan.Status == nil {
 			s.state.forgetGone(o.Gone)
 			if plan.After > 0 {
@@ -167,8 +129,19 @@ func (s *flowSync) run(ctx context.Context) error {
 			return err
 		}
 	}
-	s.c.queue.AddAfter(s.key, s.c.cfg.BatchPeriod)
+	s.c.queue.AddAfter(s.key, statusDelay)
 	return nil
+}
+
+// backOff reports whether the creation of j must wait because Jobs of its name keep being deleted.
+func (s *flowSync) backOff(j *batch.Job) bool {
+	s.state.mu.Lock()
+	wait := s.state.replacements.Remaining(j.Name, s.c.clock.Now())
+	s.state.mu.Unlock()
+	if wait > 0 {
+		s.c.queue.AddAfter(s.key, wait)
+	}
+	return wait > 0
 }
 
 // tell tells events, each once.
@@ -211,7 +184,7 @@ func (s *flowSync) observe(answers map[jobflow.Question]bool) (jobflow.Observed,
 			o.Templates[name] = found.(*flow.JobTemplate)
 		}
 		job := jobflow.JobName(s.flow.Name, name)
-		j, err := s.job(job)
+		j, err := s.job(job, o.Gone[job])
 		if err != nil {
 			return o, err
 		}
@@ -219,6 +192,7 @@ func (s *flowSync) observe(answers map[jobflow.Question]bool) (jobflow.Observed,
 			o.Jobs[job] = j
 		}
 	}
+	maps.DeleteFunc(s.state.cached, func(name string, _ *batch.Job) bool { return o.Jobs[name] == nil }) // of removed steps
 	for _, name := range jobflow.AskedJobs(s.flow) {
 		j := o.Jobs[name]
 		if j == nil || j.Status.State.Phase != batch.Running {
@@ -239,7 +213,7 @@ func (s *flowSync) observe(answers map[jobflow.Question]bool) (jobflow.Observed,
 }
 
 // job returns the Job of that name as the cache shows it or as we know it better, or nil.
-func (s *flowSync) job(name string) (*batch.Job, error) {
+func (s *flowSync) job(name string, gone *batch.Job) (*batch.Job, error) {
 	seen := informers.SeenVersion(s.c.jobs, s.flow.Namespace)
 	found, exists, err := s.c.jobs.GetByKey(s.flow.Namespace + "/" + name)
 	if err != nil {
@@ -248,6 +222,16 @@ func (s *flowSync) job(name string) (*batch.Job, error) {
 	var j *batch.Job
 	if exists {
 		j = found.(*batch.Job)
+	}
+	// The cache drops a Job before the delete handler reports its last phase. Until then the Job counts as present; otherwise a step
+	// that completed and expired at once would run again.
+	switch last := s.state.cached[name]; {
+	case j != nil && metav1.IsControlledBy(j, s.flow):
+		s.state.cached[name] = j
+	case j != nil || gone != nil:
+		delete(s.state.cached, name)
+	default:
+		j = last
 	}
 	if known := s.state.made[name]; known != nil {
 		if j != nil && reconcile.IsAsNew(j, known) || informers.IsKnown(known, seen) {
@@ -297,10 +281,10 @@ func (s *flowSync) create(ctx context.Context, j *batch.Job) error {
 		if made, err = s.c.api.Job(ctx, j.Namespace, j.Name); err != nil {
 			return fmt.Errorf("finding out whose Job %q is: %w", j.Name, err)
 		}
-	case reconcile.IsNamespaceEnding(err):
+	case reconcile.IsNamespaceTerminating(err):
 		return nil
 	default:
-		if reconcile.OutcomeOf(err) == reconcile.Refused {
+		if reconcile.OutcomeOf(err) == reconcile.Rejected {
 			s.tell([]jobflow.Event{jobflow.FailedCreate(j.Name, err)})
 		}
 		return fmt.Errorf("creating Job %q: %w", j.Name, err)
@@ -313,7 +297,7 @@ func (s *flowSync) create(ctx context.Context, j *batch.Job) error {
 func (s *flowSync) store(ctx context.Context, o jobflow.Observed, status *flow.JobFlowStatus) error {
 	next := s.flow.DeepCopy()
 	next.Status = *status
-	stored, err := s.c.api.StoreFlowStatus(ctx, next)
+	stored, err := s.c.api.StoreFlowStatus(ctx, s.flow, next)
 	switch {
 	case apierrors.IsConflict(err):
 		live, err := s.c.api.Flow(ctx, s.flow.Namespace, s.flow.Name)
@@ -326,7 +310,8 @@ func (s *flowSync) store(ctx context.Context, o jobflow.Observed, status *flow.J
 		if live.UID != s.flow.UID {
 			return fmt.Errorf("looking at JobFlow %s: it was replaced by another of its name", s.key)
 		}
-		s.flow, s.state.stored = live, live
+		s.flow = live
+		s.state.flow.RecordRead(live)
 		return nil
 	case apierrors.IsNotFound(err):
 		return nil
@@ -335,16 +320,16 @@ func (s *flowSync) store(ctx context.Context, o jobflow.Observed, status *flow.J
 	}
 	measureFlow(stored, s.flow.Status.State.Phase)
 	if before, after := s.flow.Status.State.Phase, stored.Status.State.Phase; before != after {
-		s.c.log.Info("JobFlow has come to a phase", "jobFlow", s.key, "from", before, "to", after)
+		s.c.log.Info("JobFlow phase changed", "jobFlow", s.key, "from", before, "to", after)
 	}
-	s.state.setWritten(stored.ResourceVersion)
+	s.state.flow.RecordWrite(stored)
 	s.state.forgetGone(o.Gone)
-	s.flow, s.state.stored = stored, stored
+	s.flow = stored
 	return nil
 }
 
 // syncTemplate brings the status of one JobTemplate up to date.
-func (c *JobFlowController) syncTemplate(ctx context.Context, key string) error {
+func (c *Controller) syncTemplate(ctx context.Context, key string) error {
 	o, exists, err := c.templates.GetByKey(key)
 	if err != nil || !exists {
 		return err
@@ -368,11 +353,11 @@ func (c *JobFlowController) syncTemplate(ctx context.Context, key string) error 
 	}
 	next := t.DeepCopy()
 	next.Status = *status
-	switch err := c.api.StoreTemplateStatus(ctx, next); {
+	switch err := c.api.StoreTemplateStatus(ctx, t, next); {
 	case apierrors.IsNotFound(err):
 		return nil
 	case apierrors.IsConflict(err): // the cache is behind
-		c.status.AddAfter(key, c.cfg.BatchPeriod)
+		c.status.AddAfter(key, statusDelay)
 		return nil
 	case err != nil:
 		return fmt.Errorf("storing the status of JobTemplate %s: %w", key, err)

@@ -18,20 +18,26 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
+	"github.com/drover-dev/drover/internal/apis/volcano/scheduling"
 	"github.com/drover-dev/drover/internal/controller/reconcile"
+	"github.com/drover-dev/drover/internal/core/backoff"
+	"github.com/drover-dev/drover/internal/core/gang"
 	"github.com/drover-dev/drover/internal/core/vcjob"
 	"github.com/drover-dev/drover/internal/core/vcjob/plugin"
 )
 
 // carryOut takes one step. It reports whether anything was done, so that the next step may be decided. An error ends the sync: the
 // rest of the step depends on what did not work.
-func (s *vcjobSync) carryOut(ctx context.Context, o vcjob.Observed, plan vcjob.Plan) (again bool, err error) {
+func (s *jobSync) carryOut(ctx context.Context, o vcjob.Observed, plan vcjob.Plan) (again bool, err error) {
 	if s.mark(ctx, plan.Mark); len(s.errs) > 0 {
 		return false, nil
 	}
 	if plan.Now {
 		if stored, err := s.store(ctx, plan); err != nil || !stored {
 			return false, err
+		}
+		for _, e := range plan.Events {
+			s.c.events.Event(s.job, e.Type, e.Reason, e.Message)
 		}
 		again = true
 	} else {
@@ -55,11 +61,12 @@ func (s *vcjobSync) carryOut(ctx context.Context, o vcjob.Observed, plan vcjob.P
 		s.state.mu.Unlock()
 	}
 	again = s.delete(ctx, plan.Delete) || again
-	if g := plan.DropGroup; g != nil && (!plan.DropLater || !s.postpone()) {
+	if g := plan.DropGroup; g != nil {
 		if err := s.c.api.DeleteGroup(ctx, g); err != nil && !reconcile.IsGone(err) {
 			return false, fmt.Errorf("deleting PodGroup %q: %w", g.Name, err)
 		}
-		s.state.groupGone, s.state.group = g.UID, nil
+		s.state.groupGone = g.UID
+		s.state.group.Reset()
 		again = true
 	}
 	if plan.DropObjects {
@@ -76,15 +83,16 @@ func (s *vcjobSync) carryOut(ctx context.Context, o vcjob.Observed, plan vcjob.P
 		return false, err
 	}
 	s.settle(o, plan)
-	if again = again || made; again || plan.Now {
-		return again, nil
+	if again || made && len(plan.Create) == 0 {
+		return true, nil // the next step has a newer status
 	}
-	return false, s.storeLazily(ctx, o, plan)
+	// Also between batches of pods, so that the counters follow a long series of creations.
+	return made, s.storeLazily(ctx, plan)
 }
 
 // isCurrent reports whether there is still this Job, and not another of its name. If not, the cache will tell: a Command that asks for nothing
 // more here may be for that other one, and has come before it.
-func (s *vcjobSync) isCurrent(ctx context.Context) (bool, error) {
+func (s *jobSync) isCurrent(ctx context.Context) (bool, error) {
 	live, err := s.c.api.Job(ctx, s.job.Namespace, s.job.Name)
 	if apierrors.IsNotFound(err) {
 		return false, nil
@@ -95,16 +103,9 @@ func (s *vcjobSync) isCurrent(ctx context.Context) (bool, error) {
 	return live.UID == s.job.UID, nil
 }
 
-// postpone reports whether clearing up after a Job that has ended is left for calmer times.
-func (s *vcjobSync) postpone() bool {
-	wait := s.c.rush.Wait(s.key, s.job.Status.State.LastTransitionTime.Time, s.c.clock.Now())
-	s.wake(wait)
-	return wait > 0
-}
-
 // settle forgets pods that are gone, as soon as nothing can follow from them any more: what they ask for is done, the round of the Job to which
 // they belonged is over, or others have their places.
-func (s *vcjobSync) settle(o vcjob.Observed, plan vcjob.Plan) {
+func (s *jobSync) settle(o vcjob.Observed, plan vcjob.Plan) {
 	if len(s.state.gone) == 0 {
 		return
 	}
@@ -127,11 +128,11 @@ func (s *vcjobSync) settle(o vcjob.Observed, plan vcjob.Plan) {
 }
 
 // mark notes on pods that they are about to be deleted.
-func (s *vcjobSync) mark(ctx context.Context, marks []vcjob.Mark) {
-	s.c.gate.Each(len(marks), func(i int) { s.markOne(ctx, marks[i].Pod, marks[i].Restart) })
+func (s *jobSync) mark(ctx context.Context, marks []vcjob.Mark) {
+	s.c.slots.Each(s.job.Namespace, len(marks), func(i int) { s.markOne(ctx, marks[i].Pod, marks[i].Restart) })
 }
 
-func (s *vcjobSync) markOne(ctx context.Context, pod vcjob.PodKey, restart string) bool {
+func (s *jobSync) markOne(ctx context.Context, pod vcjob.PodKey, restart string) bool {
 	err := s.c.api.MarkPod(ctx, s.job.Namespace, pod, restart)
 	if err != nil && !reconcile.IsGone(err) {
 		s.failDelete(fmt.Errorf("marking pod %q: %w", pod.Name, err))
@@ -143,14 +144,14 @@ func (s *vcjobSync) markOne(ctx context.Context, pod vcjob.PodKey, restart strin
 	return true
 }
 
-func (s *vcjobSync) failDelete(err error) {
+func (s *jobSync) failDelete(err error) {
 	s.c.events.Event(s.job, corev1.EventTypeWarning, vcjob.ReasonFailedDelete, fmt.Sprintf("Error deleting pods: %v", err))
 	s.fail(err)
 }
 
 // delete asks for pods to be deleted, each marked first. It reports whether there were any.
-func (s *vcjobSync) delete(ctx context.Context, deletions []vcjob.Deletion) bool {
-	s.c.gate.Each(len(deletions), func(i int) {
+func (s *jobSync) delete(ctx context.Context, deletions []vcjob.Deletion) bool {
+	s.c.slots.Each(s.job.Namespace, len(deletions), func(i int) {
 		d := deletions[i]
 		if !d.Marked && !s.markOne(ctx, d.Pod, "") {
 			return
@@ -168,15 +169,15 @@ func (s *vcjobSync) delete(ctx context.Context, deletions []vcjob.Deletion) bool
 
 // store writes the status of a plan, then tells the world what it makes true. It reports false where somebody else has changed the
 // Job: it is looked at afresh then.
-func (s *vcjobSync) store(ctx context.Context, plan vcjob.Plan) (stored bool, err error) {
+func (s *jobSync) store(ctx context.Context, plan vcjob.Plan) (stored bool, err error) {
 	next := &batch.Job{ObjectMeta: s.job.ObjectMeta, Spec: s.job.Spec, Status: *plan.Status}
-	version, err := s.c.api.StoreStatus(ctx, next)
+	version, err := s.c.api.StoreStatus(ctx, s.job, plan.Status)
 	switch {
 	case apierrors.IsNotFound(err):
 		return false, nil // deleted: the watch will tell
 	case apierrors.IsConflict(err):
 		live, getErr := s.c.api.Job(ctx, s.job.Namespace, s.job.Name)
-		if getErr != nil || live.UID != s.job.UID {
+		if getErr != nil || live.UID != s.job.UID || live.ResourceVersion == s.job.ResourceVersion { // a webhook may also deny with 409
 			return false, fmt.Errorf("storing the status of Job %s: %w", s.key, err)
 		}
 		s.adopt(live)
@@ -187,24 +188,22 @@ func (s *vcjobSync) store(ctx context.Context, plan vcjob.Plan) (stored bool, er
 		return false, fmt.Errorf("storing the status of Job %s: %w", s.key, err)
 	}
 	before := cmp.Or(s.job.Status.State.Phase, batch.Pending)
-	s.c.rush.Forget(s.key)
 	next.ResourceVersion = version
-	s.adopt(next)
-	s.state.setWritten(version)
-	s.state.lastWrite, s.state.dirtySince = s.c.clock.Now(), time.Time{}
+	s.job, s.state.dirtySince = next, time.Time{}
+	s.state.job.RecordWrite(next)
 	measurePhase(next, before)
 	if phase := next.Status.State.Phase; phase != before {
-		s.c.log.Info("Job has come to a new phase", "job", s.key, "phase", phase, "from", before, "why", next.Status.State.Message)
+		s.c.log.Info("Job phase changed", "job", s.key, "phase", phase, "from", before, "why", next.Status.State.Message)
 		s.state.refusal, s.state.refusedFor, s.state.retryAt = "", "", time.Time{}
-	}
-	for _, e := range plan.Events {
-		s.c.events.Event(next, e.Type, e.Reason, e.Message)
+		if phase == batch.Restarting && before == batch.Aborted {
+			s.state.replacements = backoff.Replacements{} // the pods were deleted to suspend the Job
+		}
 	}
 	return true, nil
 }
 
 // tellOnce tells of events that go with no status: each text once in a row.
-func (s *vcjobSync) tellOnce(events []vcjob.Event) {
+func (s *jobSync) tellOnce(events []vcjob.Event) {
 	for _, e := range events {
 		if id := e.Reason + "/" + e.Message; e.Reason == vcjob.ReasonCommandIssued || !s.state.told[id] {
 			s.state.told[id] = true
@@ -214,7 +213,7 @@ func (s *vcjobSync) tellOnce(events []vcjob.Event) {
 }
 
 // storeLazily writes a status that may wait, when it has waited for long enough.
-func (s *vcjobSync) storeLazily(ctx context.Context, o vcjob.Observed, plan vcjob.Plan) error {
+func (s *jobSync) storeLazily(ctx context.Context, plan vcjob.Plan) error {
 	if plan.Status == nil {
 		s.state.dirtySince = time.Time{}
 		return nil
@@ -223,20 +222,7 @@ func (s *vcjobSync) storeLazily(ctx context.Context, o vcjob.Observed, plan vcjo
 	if s.state.dirtySince.IsZero() {
 		s.state.dirtySince = now
 	}
-	delay := s.c.cfg.GaugeDelay
-	switch {
-	case o.Job.Status.State.Phase == "":
-		if s.c.rush.Hold(s.key) {
-			delay = reconcile.LongestRush
-		}
-	case onlyWords(&o.Job.Status, plan.Status):
-		delay = wordsDelay
-	}
-	due := s.state.dirtySince.Add(delay)
-	if next := s.state.lastWrite.Add(s.c.cfg.BatchPeriod); next.After(due) && !s.state.lastWrite.IsZero() && now.Sub(s.state.lastWrite) < s.c.cfg.BatchPeriod && delay == s.c.cfg.GaugeDelay && s.state.pods > s.c.cfg.WideJob {
-		due = next
-	}
-	if wait := due.Sub(now); wait > 0 {
+	if wait := s.state.dirtySince.Add(statusDelay).Sub(now); wait > 0 && !plan.AllStarted {
 		s.wake(wait)
 		return nil
 	}
@@ -244,16 +230,8 @@ func (s *vcjobSync) storeLazily(ctx context.Context, o vcjob.Observed, plan vcjo
 	return err
 }
 
-// wordsDelay is how long a new reason to wait may be untold: most waits are over sooner, and earn no write.
-const wordsDelay = 3 * time.Second
-
-// onlyWords reports whether two statuses differ in no number that people wait for.
-func onlyWords(a, b *batch.JobStatus) bool {
-	return a.Running == b.Running && a.Succeeded == b.Succeeded && a.Failed == b.Failed && a.Terminating == b.Terminating
-}
-
 // make makes what a plan wants made. It reports whether there was anything.
-func (s *vcjobSync) make(ctx context.Context, o vcjob.Observed, plan vcjob.Plan) (bool, error) {
+func (s *jobSync) make(ctx context.Context, o vcjob.Observed, plan vcjob.Plan) (bool, error) {
 	wanted := plan.Prepare || plan.Group != nil || plan.Native != nil || len(plan.Create) > 0
 	if wait := s.state.retryAt.Sub(o.Now); wanted && wait > 0 {
 		s.wake(wait) // it was refused a moment ago
@@ -267,7 +245,7 @@ func (s *vcjobSync) make(ctx context.Context, o vcjob.Observed, plan vcjob.Plan)
 		did = true
 	}
 	if plan.Group != nil {
-		wrote, err := s.writeGroup(ctx, plan)
+		wrote, err := s.writeGroup(ctx, o.Group, plan.Group)
 		if err != nil {
 			return did, s.refused(vcjob.ReasonPodGroupError, err)
 		}
@@ -280,6 +258,9 @@ func (s *vcjobSync) make(ctx context.Context, o vcjob.Observed, plan vcjob.Plan)
 		did = true
 	}
 	if len(plan.Create) > 0 {
+		if s.backOff(plan.Create, o.Now) {
+			return did, nil
+		}
 		if !s.sure { // somebody may have deleted what these pods need
 			if reason, err := s.prepare(ctx); err != nil {
 				return did, s.refused(reason, err)
@@ -292,6 +273,7 @@ func (s *vcjobSync) make(ctx context.Context, o vcjob.Observed, plan vcjob.Plan)
 	}
 	if s.state.refusal != "" { // it worked, or is not wanted any more
 		s.state.refusal, s.state.refusedFor, s.state.refusals = "", "", 0
+		did = true
 	}
 	return did, nil
 }
@@ -300,31 +282,31 @@ func (s *vcjobSync) make(ctx context.Context, o vcjob.Observed, plan vcjob.Plan)
 // An answer that was lost, or did not tell, is an ordinary error.
 //
 // Differs: Volcano terminates a Job after about three minutes of such errors.
-func (s *vcjobSync) refused(reason string, err error) error {
+func (s *jobSync) refused(reason string, err error) error {
 	if reconcile.OutcomeOf(err) == reconcile.Unknown && !errors.Is(err, errWaits) {
 		return err
 	}
 	text := strings.TrimLeft(strings.TrimPrefix(err.Error(), errWaits.Error()), ":\n ")
-	if apierrors.IsForbidden(err) && strings.Contains(text, "exceeded quota") {
-		reason = "QuotaExceeded"
+	if strings.Contains(text, "exceeded quota") {
+		reason = gang.ReasonQuotaExceeded
 	}
-	if text != s.state.refusal && !reconcile.IsNamespaceEnding(err) {
+	if text != s.state.refusal && !reconcile.IsNamespaceTerminating(err) {
 		told, message := reason, text
-		if reason == vcjob.ReasonFailedCreate || reason == "QuotaExceeded" {
+		if reason == vcjob.ReasonFailedCreate || reason == gang.ReasonQuotaExceeded {
 			told, message = vcjob.ReasonFailedCreate, "Error creating pods: "+text
 		}
 		s.c.events.Event(s.job, corev1.EventTypeWarning, told, message)
 	}
 	s.state.refusal, s.state.refusedFor = text, reason
-	wait := reconcile.LongestRefusalWait
+	wait := reconcile.MaxRejectionBackoff
 	if n := s.state.refusals; n < 5 {
 		wait = min(wait, time.Second<<n)
 	}
 	s.state.refusals++
 	s.state.retryAt = s.c.clock.Now().Add(wait)
-	s.c.log.Info("Refused", "job", s.key, "err", err, "again", wait)
+	s.c.log.Info("Request rejected, retrying", "job", s.key, "err", err, "after", wait)
 	s.wake(wait)
-	s.c.queue.AddAfter(s.key, s.c.cfg.BatchPeriod) // so that the reason is stored
+	s.c.queue.Add(s.key) // so that the reason is stored
 	return nil
 }
 
@@ -332,7 +314,7 @@ func (s *vcjobSync) refused(reason string, err error) error {
 var errWaits = errors.New("waits for others")
 
 // prepare makes the claims and objects that the pods need. reason is for events, where it does not work.
-func (s *vcjobSync) prepare(ctx context.Context) (reason string, err error) {
+func (s *jobSync) prepare(ctx context.Context) (reason string, err error) {
 	if err := s.prepareClaims(ctx); err != nil {
 		return vcjob.ReasonPVCError, err
 	}
@@ -350,7 +332,7 @@ func (s *vcjobSync) prepare(ctx context.Context) (reason string, err error) {
 }
 
 // prepareClaims makes the claims of the Job, and notes in its spec how they are called.
-func (s *vcjobSync) prepareClaims(ctx context.Context) error {
+func (s *jobSync) prepareClaims(ctx context.Context) error {
 	var named *batch.Job
 	for _, claim := range vcjob.Claims(s.job) {
 		if claim.Make != nil {
@@ -381,7 +363,7 @@ func (s *vcjobSync) prepareClaims(ctx context.Context) error {
 }
 
 // ensure makes one object of a plugin what it should be.
-func (s *vcjobSync) ensure(ctx context.Context, want plugin.Object) error {
+func (s *jobSync) ensure(ctx context.Context, want plugin.Object) error {
 	o, ok := want.Object.(metav1.Object)
 	if !ok {
 		return fmt.Errorf("making an object of plugin %s: %T is none", want.Plugin, want.Object)
@@ -414,7 +396,7 @@ func (s *vcjobSync) ensure(ctx context.Context, want plugin.Object) error {
 }
 
 // makeOrFind makes an object of a plugin. Where one of its name is there already, it returns that one.
-func (s *vcjobSync) makeOrFind(ctx context.Context, want plugin.Object, o metav1.Object) (have metav1.Object, err error) {
+func (s *jobSync) makeOrFind(ctx context.Context, want plugin.Object, o metav1.Object) (have metav1.Object, err error) {
 	if want.NeedsKeys { // they take a while to make, and are made once
 		have, err := s.c.api.Get(ctx, o)
 		if err == nil {
@@ -436,7 +418,7 @@ func (s *vcjobSync) makeOrFind(ctx context.Context, want plugin.Object, o metav1
 // createOrFind makes an object, or returns the one of its name. It looks first where the objects of the Job were made before: the API server
 // asks quotas before it finds that an object is there, so that one which is used up, by this very object perhaps, refuses it, and one that is
 // not counts it again.
-func (s *vcjobSync) createOrFind(ctx context.Context, o metav1.Object) (have metav1.Object, err error) {
+func (s *jobSync) createOrFind(ctx context.Context, o metav1.Object) (have metav1.Object, err error) {
 	if s.state.prepared != "" || s.group() != nil {
 		if have, err = s.c.api.Get(ctx, o); err == nil {
 			return have, nil
@@ -446,7 +428,7 @@ func (s *vcjobSync) createOrFind(ctx context.Context, o metav1.Object) (have met
 		}
 	}
 	err = s.c.api.Create(ctx, o)
-	if err == nil || !apierrors.IsAlreadyExists(err) && !apierrors.IsForbidden(err) {
+	if reconcile.OutcomeOf(err) != reconcile.Rejected {
 		return nil, err
 	}
 	have, getErr := s.c.api.Get(ctx, o)
@@ -458,7 +440,7 @@ func (s *vcjobSync) createOrFind(ctx context.Context, o metav1.Object) (have met
 
 // giveKeys puts a pair of keys into a Secret that is to be stored: that of the stored one, if it has any, or else a new one. have is
 // nil where none is stored.
-func (s *vcjobSync) giveKeys(o, have metav1.Object) error {
+func (s *jobSync) giveKeys(o, have metav1.Object) error {
 	secret, ok := o.(*corev1.Secret)
 	if !ok {
 		return fmt.Errorf("making keys for %s: it is no Secret", describe(o))
@@ -500,7 +482,7 @@ func describe(o metav1.Object) string {
 }
 
 // dropObjects deletes the objects of the plugins that belong to the Job.
-func (s *vcjobSync) dropObjects(ctx context.Context) error {
+func (s *jobSync) dropObjects(ctx context.Context) error {
 	objects, err := vcjob.Objects(s.job)
 	if err != nil {
 		return fmt.Errorf("finding out what belongs to Job %s: %w", s.key, err)
@@ -532,8 +514,7 @@ func (s *vcjobSync) dropObjects(ctx context.Context) error {
 const groupDelay = time.Second
 
 // writeGroup makes or updates the PodGroup. It reports whether it has.
-func (s *vcjobSync) writeGroup(ctx context.Context, plan vcjob.Plan) (bool, error) {
-	g := plan.Group
+func (s *jobSync) writeGroup(ctx context.Context, before, g *scheduling.PodGroup) (bool, error) {
 	if g.ResourceVersion == "" {
 		made, err := s.c.api.CreateGroup(ctx, g)
 		if apierrors.IsAlreadyExists(err) {
@@ -545,11 +526,10 @@ func (s *vcjobSync) writeGroup(ctx context.Context, plan vcjob.Plan) (bool, erro
 		if err != nil {
 			return false, fmt.Errorf("creating PodGroup %q: %w", g.Name, err)
 		}
-		s.state.group = made
-		s.state.setGroupMade(made.ResourceVersion)
+		s.state.group.RecordWrite(made)
 		return true, nil
 	}
-	stored, err := s.c.api.UpdateGroup(ctx, g)
+	stored, err := s.c.api.UpdateGroup(ctx, before, g)
 	if reconcile.IsGone(err) { // somebody has changed it: the watch will tell
 		s.wake(groupDelay)
 		return false, nil
@@ -557,12 +537,13 @@ func (s *vcjobSync) writeGroup(ctx context.Context, plan vcjob.Plan) (bool, erro
 	if err != nil {
 		return false, fmt.Errorf("updating PodGroup %q: %w", g.Name, err)
 	}
-	s.state.group = stored
-	return true, nil
+	s.state.group.RecordWrite(stored)
+	// A webhook that reverts the change must not cause a loop.
+	return stored.ResourceVersion != before.ResourceVersion, nil
 }
 
 // writeNative makes the PodGroup of Kubernetes, or tells it how many pods must be placed at once.
-func (s *vcjobSync) writeNative(ctx context.Context, g *schedulingv1beta1.PodGroup) error {
+func (s *jobSync) writeNative(ctx context.Context, g *schedulingv1beta1.PodGroup) error {
 	if g.ResourceVersion != "" {
 		stored, err := s.c.api.ResizeNative(ctx, g)
 		if reconcile.IsGone(err) { // somebody has changed it: the watch will tell
@@ -572,7 +553,7 @@ func (s *vcjobSync) writeNative(ctx context.Context, g *schedulingv1beta1.PodGro
 		if err != nil {
 			return fmt.Errorf("resizing the PodGroup %q of Kubernetes: %w", g.Name, err)
 		}
-		s.state.native = stored
+		s.state.native.RecordWrite(stored)
 		return nil
 	}
 	made, err := s.c.api.CreateNative(ctx, g)
@@ -582,25 +563,25 @@ func (s *vcjobSync) writeNative(ctx context.Context, g *schedulingv1beta1.PodGro
 	if err != nil {
 		return fmt.Errorf("creating the PodGroup %q of Kubernetes: %w", g.Name, err)
 	}
-	s.state.native = made
+	s.state.native.RecordWrite(made)
 	return nil
 }
 
 // create makes pods, slowly at first: where one cannot be made the others are not tried.
-func (s *vcjobSync) create(ctx context.Context, o vcjob.Observed, creations []vcjob.Creation) error {
+func (s *jobSync) create(ctx context.Context, o vcjob.Observed, creations []vcjob.Creation) error {
 	builder, err := vcjob.NewBuilder(s.job, o.Forward)
 	if err != nil {
 		return errors.Join(errWaits, err)
 	}
 	var refusal error
-	s.c.gate.SlowStartBatch(len(creations), func(i int) bool {
+	s.c.slots.SlowStartBatch(s.job.Namespace, len(creations), func(i int) bool {
 		err := s.createOne(ctx, builder, creations[i])
 		if err == nil {
 			return true
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if reconcile.OutcomeOf(err) == reconcile.Refused || errors.Is(err, errWaits) {
+		if reconcile.OutcomeOf(err) == reconcile.Rejected || errors.Is(err, errWaits) {
 			refusal = err
 		} else {
 			s.state.unresolved[creations[i].Name] = true
@@ -611,7 +592,7 @@ func (s *vcjobSync) create(ctx context.Context, o vcjob.Observed, creations []vc
 	return refusal
 }
 
-func (s *vcjobSync) createOne(ctx context.Context, b *vcjob.Builder, c vcjob.Creation) error {
+func (s *jobSync) createOne(ctx context.Context, b *vcjob.Builder, c vcjob.Creation) error {
 	p, err := b.Pod(c)
 	if err != nil {
 		return errors.Join(errWaits, err)
@@ -619,12 +600,12 @@ func (s *vcjobSync) createOne(ctx context.Context, b *vcjob.Builder, c vcjob.Cre
 	created, err := s.c.api.CreatePod(ctx, p)
 	if apierrors.IsAlreadyExists(err) {
 		created, err = s.c.api.Pod(ctx, p.Namespace, p.Name)
-		if err == nil && !metav1.IsControlledBy(created, s.job) {
-			s.mu.Lock()
-			defer s.mu.Unlock()
-			s.state.taken[c.Name] = created.ResourceVersion
-			return nil
-		}
+	}
+	if err == nil && !metav1.IsControlledBy(created, s.job) { // another pod has the name, or a webhook has removed the owner
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.state.taken[c.Name] = created.ResourceVersion
+		return nil
 	}
 	if err != nil {
 		return err
@@ -637,4 +618,22 @@ func (s *vcjobSync) createOne(ctx context.Context, b *vcjob.Builder, c vcjob.Cre
 	defer s.mu.Unlock()
 	s.state.made[created.UID] = created
 	return nil
+}
+
+// backOff reports whether the creations must wait because one of these pods keeps disappearing. All wait, so that a gang stays whole.
+func (s *jobSync) backOff(creations []vcjob.Creation, now time.Time) bool {
+	for _, c := range creations {
+		wait := s.state.replacements.Remaining(c.Name, now)
+		if wait == 0 {
+			continue
+		}
+		s.wake(wait)
+		if text := fmt.Sprintf("back-off recreating pod %s, which was repeatedly lost within a minute of its creation", c.Name); text != s.state.refusal {
+			s.state.refusal, s.state.refusedFor = text, vcjob.ReasonBackOff
+			s.c.events.Event(s.job, corev1.EventTypeWarning, vcjob.ReasonBackOff, text)
+			s.c.queue.Add(s.key) // so that the reason is stored
+		}
+		return true
+	}
+	return false
 }

@@ -35,7 +35,7 @@ func (l *lateIndexer) ByIndex(name, value string) ([]any, error) {
 }
 
 func TestAPodThatIsSeenInTheMomentAfterItsCreationIsNotTakenForEvicted(t *testing.T) {
-	w := newVCWorld(t, VCJobConfig{})
+	w := newVCWorld(t, Config{})
 	w.submit(vcJob(vcTask("t", 2), vcPolicy(batch.PodEvictedEvent, batch.RestartJobAction)))
 	w.settle()
 	w.admit()
@@ -59,7 +59,7 @@ func TestAPodThatIsSeenInTheMomentAfterItsCreationIsNotTakenForEvicted(t *testin
 }
 
 func TestACommandForANewJobWaitsUntilTheOldOneOfThatNameIsForgotten(t *testing.T) {
-	w := newVCWorld(t, VCJobConfig{})
+	w := newVCWorld(t, Config{})
 	start := func() {
 		w.submit(vcJob(vcTask("t", 1)))
 		w.settle()
@@ -87,7 +87,7 @@ func TestACommandForANewJobWaitsUntilTheOldOneOfThatNameIsForgotten(t *testing.T
 }
 
 func TestPodsOfOtherNamespacesRestartNoJobOfVolcano(t *testing.T) {
-	w := newVCWorld(t, VCJobConfig{})
+	w := newVCWorld(t, Config{})
 	w.submit(vcJob(vcTask("t", 1), vcPolicy(batch.PodEvictedEvent, batch.RestartJobAction), vcPolicy(batch.PodFailedEvent, batch.RestartJobAction)))
 	w.settle()
 	w.admit()
@@ -145,7 +145,7 @@ func (w *vcWorld) running(j *batch.Job) {
 }
 
 func TestAnEvictionIsActedOnAlsoWhenOtherPodsGoWithIt(t *testing.T) {
-	w := newVCWorld(t, VCJobConfig{})
+	w := newVCWorld(t, Config{})
 	terminate := func(s *batch.TaskSpec) {
 		s.Policies = []batch.LifecyclePolicy{{Event: batch.PodEvictedEvent, Action: batch.TerminateJobAction}}
 	}
@@ -159,7 +159,7 @@ func TestAnEvictionIsActedOnAlsoWhenOtherPodsGoWithIt(t *testing.T) {
 }
 
 func TestTasksRestartEachWhenBothHaveLostAPod(t *testing.T) {
-	w := newVCWorld(t, VCJobConfig{})
+	w := newVCWorld(t, Config{})
 	w.running(vcJob(vcTask("a", 2), vcTask("b", 2), vcPolicy(batch.PodEvictedEvent, batch.RestartTaskAction)))
 	old := map[types.UID]bool{w.mustPod("a", 1).UID: true, w.mustPod("b", 1).UID: true}
 	w.deleteTogether(w.mustPod("a", 0), w.mustPod("b", 0))
@@ -178,7 +178,7 @@ func TestTasksRestartEachWhenBothHaveLostAPod(t *testing.T) {
 }
 
 func TestAnActionComesInItsTimeAlthoughAnotherTaskRestarts(t *testing.T) {
-	w := newVCWorld(t, VCJobConfig{})
+	w := newVCWorld(t, Config{})
 	on := func(action batch.Action, after time.Duration) func(*batch.TaskSpec) {
 		return func(s *batch.TaskSpec) {
 			s.Policies = []batch.LifecyclePolicy{{Event: batch.PodEvictedEvent, Action: action}}

@@ -6,13 +6,17 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"net/http"
 
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	schedulingv1beta1 "k8s.io/api/scheduling/v1beta1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes"
+	"k8s.io/client-go/rest"
 	"k8s.io/utils/ptr"
 
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
@@ -24,12 +28,12 @@ import (
 	"github.com/drover-dev/drover/internal/kubeclient/volcano/client"
 )
 
-// vcjobAPI is what a VCJobController asks of the API server. Errors are those of client-go.
-type vcjobAPI interface {
+// apiServer is what a Controller asks of the API server. Errors are those of client-go.
+type apiServer interface {
 	// Job reads a Job from the API server itself.
 	Job(ctx context.Context, namespace, name string) (*batch.Job, error)
 	// StoreStatus writes j.Status, provided that the stored Job has j's resource version, and returns the new version.
-	StoreStatus(ctx context.Context, j *batch.Job) (resourceVersion string, err error)
+	StoreStatus(ctx context.Context, j *batch.Job, status *batch.JobStatus) (resourceVersion string, err error)
 	// NameClaims writes the names of claims that j.Spec.Volumes has in the same way, and returns what is stored then.
 	NameClaims(ctx context.Context, j *batch.Job) (*batch.Job, error)
 	// DeleteJob deletes a Job and waits for nothing; what belongs to it goes first.
@@ -46,7 +50,7 @@ type vcjobAPI interface {
 
 	Group(ctx context.Context, namespace, name string) (*scheduling.PodGroup, error)
 	CreateGroup(ctx context.Context, g *scheduling.PodGroup) (*scheduling.PodGroup, error)
-	UpdateGroup(ctx context.Context, g *scheduling.PodGroup) (*scheduling.PodGroup, error)
+	UpdateGroup(ctx context.Context, before, g *scheduling.PodGroup) (*scheduling.PodGroup, error)
 	DeleteGroup(ctx context.Context, g *scheduling.PodGroup) error
 
 	// Native, CreateNative and ResizeNative are for the PodGroups of Kubernetes. ResizeNative writes minCount, provided that the
@@ -62,21 +66,21 @@ type vcjobAPI interface {
 	Delete(ctx context.Context, o metav1.Object, uid types.UID) error
 }
 
-// vcjobClient is the vcjobAPI of a real API server.
-type vcjobClient struct {
+// apiClient is the apiServer of a real API server.
+type apiClient struct {
 	kube kubernetes.Interface
 	vc   *client.Client
 }
 
-func (c vcjobClient) Job(ctx context.Context, namespace, name string) (*batch.Job, error) {
+func (c apiClient) Job(ctx context.Context, namespace, name string) (*batch.Job, error) {
 	return c.vc.Jobs(namespace).Get(ctx, name, metav1.GetOptions{})
 }
 
-func (c vcjobClient) StoreStatus(ctx context.Context, j *batch.Job) (string, error) {
-	return c.vc.StoreJobStatus(ctx, j)
+func (c apiClient) StoreStatus(ctx context.Context, j *batch.Job, status *batch.JobStatus) (string, error) {
+	return c.vc.PatchJobStatus(ctx, j, status)
 }
 
-func (c vcjobClient) NameClaims(ctx context.Context, j *batch.Job) (*batch.Job, error) {
+func (c apiClient) NameClaims(ctx context.Context, j *batch.Job) (*batch.Job, error) {
 	patch, err := claimNames(j)
 	if err != nil {
 		return nil, err
@@ -105,21 +109,19 @@ func claimNames(j *batch.Job) ([]byte, error) {
 	return body, nil
 }
 
-func (c vcjobClient) DeleteJob(ctx context.Context, j *batch.Job) error {
-	return c.vc.Jobs(j.Namespace).Delete(ctx, j.Name, metav1.DeleteOptions{
-		PropagationPolicy: ptr.To(metav1.DeletePropagationForeground), Preconditions: &metav1.Preconditions{UID: &j.UID},
-	})
+func (c apiClient) DeleteJob(ctx context.Context, j *batch.Job) error {
+	return c.vc.Jobs(j.Namespace).Delete(ctx, j.Name, reconcile.DeleteIfUnchanged(j))
 }
 
-func (c vcjobClient) DeleteCommand(ctx context.Context, cmd *bus.Command) error {
+func (c apiClient) DeleteCommand(ctx context.Context, cmd *bus.Command) error {
 	return c.vc.Commands(cmd.Namespace).Delete(ctx, cmd.Name, metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &cmd.UID}})
 }
 
-func (c vcjobClient) Pod(ctx context.Context, namespace, name string) (*corev1.Pod, error) {
+func (c apiClient) Pod(ctx context.Context, namespace, name string) (*corev1.Pod, error) {
 	return c.kube.CoreV1().Pods(namespace).Get(ctx, name, metav1.GetOptions{})
 }
 
-func (c vcjobClient) CreatePod(ctx context.Context, p *corev1.Pod) (*corev1.Pod, error) {
+func (c apiClient) CreatePod(ctx context.Context, p *corev1.Pod) (*corev1.Pod, error) {
 	stored, err := partialmeta.Metadata(ctx, c.kube.CoreV1().RESTClient().Post().Namespace(p.Namespace).Resource("pods").Body(p))
 	if err != nil {
 		return nil, err
@@ -130,7 +132,7 @@ func (c vcjobClient) CreatePod(ctx context.Context, p *corev1.Pod) (*corev1.Pod,
 	}, nil
 }
 
-func (c vcjobClient) MarkPod(ctx context.Context, namespace string, pod vcjob.PodKey, restart string) error {
+func (c apiClient) MarkPod(ctx context.Context, namespace string, pod vcjob.PodKey, restart string) error {
 	annotations := map[string]string{batch.OutOfSyncKey: "true"}
 	if restart != "" {
 		annotations[vcjob.RestartKey] = restart
@@ -143,36 +145,35 @@ func (c vcjobClient) MarkPod(ctx context.Context, namespace string, pod vcjob.Po
 		SetHeader("Accept", partialmeta.OnlyMetadata).Body(body).Do(ctx).Error()
 }
 
-func (c vcjobClient) DeletePod(ctx context.Context, namespace string, pod vcjob.PodKey) error {
+func (c apiClient) DeletePod(ctx context.Context, namespace string, pod vcjob.PodKey) error {
 	return c.kube.CoreV1().Pods(namespace).Delete(ctx, pod.Name, metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &pod.UID}})
 }
 
-func (c vcjobClient) Group(ctx context.Context, namespace, name string) (*scheduling.PodGroup, error) {
+func (c apiClient) Group(ctx context.Context, namespace, name string) (*scheduling.PodGroup, error) {
 	return c.vc.PodGroups(namespace).Get(ctx, name, metav1.GetOptions{})
 }
 
-func (c vcjobClient) CreateGroup(ctx context.Context, g *scheduling.PodGroup) (*scheduling.PodGroup, error) {
+func (c apiClient) CreateGroup(ctx context.Context, g *scheduling.PodGroup) (*scheduling.PodGroup, error) {
 	return c.vc.CreatePodGroup(ctx, g)
 }
 
-func (c vcjobClient) UpdateGroup(ctx context.Context, g *scheduling.PodGroup) (*scheduling.PodGroup, error) {
-	g.APIVersion, g.Kind = scheduling.GroupVersion.String(), "PodGroup"
-	return c.vc.PodGroups(g.Namespace).Update(ctx, g, metav1.UpdateOptions{FieldValidation: metav1.FieldValidationIgnore})
+func (c apiClient) UpdateGroup(ctx context.Context, before, g *scheduling.PodGroup) (*scheduling.PodGroup, error) {
+	return c.vc.PodGroups(g.Namespace).PatchChanges(ctx, before, g)
 }
 
-func (c vcjobClient) DeleteGroup(ctx context.Context, g *scheduling.PodGroup) error {
+func (c apiClient) DeleteGroup(ctx context.Context, g *scheduling.PodGroup) error {
 	return c.vc.PodGroups(g.Namespace).Delete(ctx, g.Name, metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &g.UID}})
 }
 
-func (c vcjobClient) Native(ctx context.Context, namespace, name string) (*schedulingv1beta1.PodGroup, error) {
+func (c apiClient) Native(ctx context.Context, namespace, name string) (*schedulingv1beta1.PodGroup, error) {
 	return c.kube.SchedulingV1beta1().PodGroups(namespace).Get(ctx, name, metav1.GetOptions{})
 }
 
-func (c vcjobClient) CreateNative(ctx context.Context, g *schedulingv1beta1.PodGroup) (*schedulingv1beta1.PodGroup, error) {
+func (c apiClient) CreateNative(ctx context.Context, g *schedulingv1beta1.PodGroup) (*schedulingv1beta1.PodGroup, error) {
 	return c.kube.SchedulingV1beta1().PodGroups(g.Namespace).Create(ctx, g, metav1.CreateOptions{})
 }
 
-func (c vcjobClient) ResizeNative(ctx context.Context, g *schedulingv1beta1.PodGroup) (*schedulingv1beta1.PodGroup, error) {
+func (c apiClient) ResizeNative(ctx context.Context, g *schedulingv1beta1.PodGroup) (*schedulingv1beta1.PodGroup, error) {
 	patch, err := reconcile.PatchOf(g, map[string]any{"schedulingPolicy": g.Spec.SchedulingPolicy})
 	if err != nil {
 		return nil, fmt.Errorf("writing the size of PodGroup %q: %w", g.Name, err)
@@ -182,7 +183,7 @@ func (c vcjobClient) ResizeNative(ctx context.Context, g *schedulingv1beta1.PodG
 
 // The objects beside the pods are of few kinds, each with a client of its own type.
 
-func (c vcjobClient) Get(ctx context.Context, like metav1.Object) (metav1.Object, error) {
+func (c apiClient) Get(ctx context.Context, like metav1.Object) (metav1.Object, error) {
 	namespace, name := like.GetNamespace(), like.GetName()
 	switch like.(type) {
 	case *corev1.PersistentVolumeClaim:
@@ -201,7 +202,7 @@ func (c vcjobClient) Get(ctx context.Context, like metav1.Object) (metav1.Object
 
 func unknownKind(o metav1.Object) error { return fmt.Errorf("objects of type %T are not known", o) }
 
-func (c vcjobClient) Create(ctx context.Context, o metav1.Object) (err error) {
+func (c apiClient) Create(ctx context.Context, o metav1.Object) (err error) {
 	namespace := o.GetNamespace()
 	switch o := o.(type) {
 	case *corev1.PersistentVolumeClaim:
@@ -220,20 +221,40 @@ func (c vcjobClient) Create(ctx context.Context, o metav1.Object) (err error) {
 	return err
 }
 
-func (c vcjobClient) Update(ctx context.Context, o metav1.Object) (err error) {
-	namespace := o.GetNamespace()
+// Update replaces the data of a ConfigMap or Secret. It edits the stored JSON, so that fields unknown to client-go are preserved; a
+// patch would do the same, but the released RBAC roles only allow updates.
+func (c apiClient) Update(ctx context.Context, o metav1.Object) error {
+	var plural string
+	var data any
 	switch o := o.(type) {
 	case *corev1.ConfigMap:
-		_, err = c.kube.CoreV1().ConfigMaps(namespace).Update(ctx, o, metav1.UpdateOptions{})
+		plural, data = "configmaps", o.Data
 	case *corev1.Secret:
-		_, err = c.kube.CoreV1().Secrets(namespace).Update(ctx, o, metav1.UpdateOptions{})
+		plural, data = "secrets", o.Data
 	default:
-		err = unknownKind(o)
+		return unknownKind(o)
 	}
-	return err
+	request := func(verb string) *rest.Request {
+		return c.kube.CoreV1().RESTClient().Verb(verb).Namespace(o.GetNamespace()).Resource(plural).Name(o.GetName()).
+			SetHeader("Accept", runtime.ContentTypeJSON).SetHeader("Content-Type", runtime.ContentTypeJSON)
+	}
+	body, err := request(http.MethodGet).DoRaw(ctx)
+	if err != nil {
+		return err
+	}
+	var stored unstructured.Unstructured
+	if err := stored.UnmarshalJSON(body); err != nil {
+		return fmt.Errorf("decoding the stored object: %w", err)
+	}
+	stored.SetResourceVersion(o.GetResourceVersion())
+	stored.Object["data"] = data
+	if body, err = stored.MarshalJSON(); err != nil {
+		return fmt.Errorf("encoding the object: %w", err)
+	}
+	return request(http.MethodPut).Body(body).Do(ctx).Error()
 }
 
-func (c vcjobClient) Delete(ctx context.Context, o metav1.Object, uid types.UID) error {
+func (c apiClient) Delete(ctx context.Context, o metav1.Object, uid types.UID) error {
 	namespace, name := o.GetNamespace(), o.GetName()
 	only := metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &uid}, PropagationPolicy: ptr.To(metav1.DeletePropagationBackground)}
 	switch o.(type) {

@@ -3,14 +3,13 @@
 package vcjob
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
-	"sync"
 	"time"
 
-	schedulingv1 "k8s.io/api/scheduling/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/tools/cache"
@@ -25,68 +24,39 @@ import (
 	"github.com/drover-dev/drover/internal/kubeclient/volcano/client"
 )
 
-// VCJobConfig says how a VCJobController works. The zero value of each field means its default.
-type VCJobConfig struct {
-	// Workers is how many Jobs are looked at at once; default 48.
+const (
+	defaultWorkers = 48
+	// A sync reads all pods of its Job, so pod events sync a Job of more than wideJobPods at most once per wideSyncPeriod.
+	wideJobPods    = 32
+	wideSyncPeriod = 100 * time.Millisecond
+	// statusDelay is how long changes of counters and messages are coalesced. They are at most one second late.
+	statusDelay = time.Second - wideSyncPeriod
+)
+
+// Config configures a Controller. The zero value of each field means its default.
+type Config struct {
+	// Workers is the number of Jobs to reconcile concurrently; default 48.
 	Workers int
-	// BatchPeriod is the shortest time between two status writes of one Job that only tell numbers; default 1 s. A change of phase
-	// is written at once.
-	BatchPeriod time.Duration
-	// GaugeDelay is how long numbers of pods may be behind after a quiet time; default 250 ms.
-	GaugeDelay time.Duration
-	// WideJob is how many pods make a Job wide. The pods of a wide one are looked at at most every WidePeriod; defaults 32 and
-	// 100 ms.
-	WideJob    int
-	WidePeriod time.Duration
-	// Options bound single decisions; default vcjob.DefaultOptions.
+	// Options are passed to every decision; default vcjob.DefaultOptions.
 	Options vcjob.Options
 }
 
-func (c VCJobConfig) withDefaults() VCJobConfig {
-	if c.Workers == 0 {
-		c.Workers = 48
-	}
-	if c.BatchPeriod == 0 {
-		c.BatchPeriod = time.Second
-	}
-	if c.GaugeDelay == 0 {
-		c.GaugeDelay = 250 * time.Millisecond
-	}
-	if c.WideJob == 0 {
-		c.WideJob = 32
-	}
-	if c.WidePeriod == 0 {
-		c.WidePeriod = 100 * time.Millisecond
-	}
-	if c.Options.MaxPerStep == 0 {
-		c.Options.MaxPerStep = vcjob.DefaultOptions().MaxPerStep
-	}
-	return c
-}
-
-// Validate reports every setting that makes no sense.
-func (c VCJobConfig) Validate() error {
-	var errs []error
+// Validate returns an error for invalid settings.
+func (c Config) Validate() error {
 	if c.Workers < 0 {
-		errs = append(errs, fmt.Errorf("workers: %d is negative", c.Workers))
+		return fmt.Errorf("workers: %d is negative", c.Workers)
 	}
-	if c.BatchPeriod < 0 {
-		errs = append(errs, fmt.Errorf("batch period: %v is negative", c.BatchPeriod))
-	}
-	if c.GaugeDelay < 0 {
-		errs = append(errs, fmt.Errorf("gauge delay: %v is negative", c.GaugeDelay))
-	}
-	return errors.Join(errs...)
+	return nil
 }
 
-// VCJobController runs Jobs of Volcano.
-type VCJobController struct {
-	cfg    VCJobConfig
-	api    vcjobAPI
+// Controller runs Jobs of Volcano.
+type Controller struct {
+	cfg    Config
+	api    apiServer
 	events reconcile.EventSink
 	clock  clock.WithTicker
 	log    *slog.Logger
-	gate   reconcile.Semaphore
+	slots  *reconcile.Slots
 	// makeKeys makes the keys with which the pods of a Job log in to each other.
 	makeKeys func() (plugin.Keys, error)
 
@@ -100,21 +70,20 @@ type VCJobController struct {
 	synced     []cache.InformerSynced
 	caches     *informers.VolcanoCaches
 
-	queue   reconcile.KeyQueue
-	expired reconcile.KeyQueue
-	states  *vcjobStates
-	rush    reconcile.Rush
-	ready   chan struct{}
+	queue  reconcile.Queue
+	ttl    *reconcile.TTL[*batch.Job]
+	states reconcile.States[types.UID, jobState]
+	runner *reconcile.Runner
 }
 
-// NewVCJobController returns a controller that follows pods and priority classes through kinds and Volcano's kinds through caches,
+// New returns a controller that follows pods and priority classes through kinds and Volcano's kinds through caches,
 // and writes through both clients. It starts nothing; kinds must be started by the caller.
-func NewVCJobController(cfg VCJobConfig, kube kubernetes.Interface, vc *client.Client, kinds *informers.KubeCaches, caches *informers.VolcanoCaches, events reconcile.EventSink, c clock.WithTicker, log *slog.Logger) (*VCJobController, error) {
+func New(cfg Config, kube kubernetes.Interface, vc *client.Client, kinds *informers.KubeCaches, caches *informers.VolcanoCaches, events reconcile.EventSink, c clock.WithTicker, log *slog.Logger) (*Controller, error) {
 	if err := cfg.Validate(); err != nil {
-		return nil, fmt.Errorf("configuring the controller of Volcano's Jobs: %w", err)
+		return nil, fmt.Errorf("configuring the Volcano Job controller: %w", err)
 	}
-	registerVCJobMetrics()
-	vj := newVCJobController(cfg, vcjobClient{kube, vc}, events, c, log)
+	registerMetrics()
+	vj := newController(cfg, apiClient{kube, vc}, events, c, log)
 	pods := kinds.Pods()
 	if _, there := pods.GetIndexer().GetIndexers()[informers.PodsOfJob]; !there {
 		if err := pods.AddIndexers(informers.PodIndexers); err != nil {
@@ -145,51 +114,43 @@ func NewVCJobController(cfg VCJobConfig, kube kubernetes.Interface, vc *client.C
 	watch(groups, reconcile.HandlerOf(vj.groupChanged, vj.groupUpdated, vj.groupDeleted))
 	watch(commands, reconcile.HandlerOf(vj.commandAdded, func(_, c *bus.Command) { vj.commandAdded(c) }, vj.commandAdded))
 	watch(queues, reconcile.HandlerOf(vj.queueChanged, vj.queueUpdated, vj.queueChanged))
-	watch(priorities, reconcile.HandlerOf(func(*schedulingv1.PriorityClass) {}, func(_, _ *schedulingv1.PriorityClass) {}, func(*schedulingv1.PriorityClass) {}))
+	vj.synced = append(vj.synced, priorities.HasSynced)
 	if err := errors.Join(errs...); err != nil {
-		return nil, fmt.Errorf("watching for the controller of Volcano's Jobs: %w", err)
+		return nil, fmt.Errorf("watching for the Volcano Job controller: %w", err)
 	}
 	return vj, nil
 }
 
-func newVCJobController(cfg VCJobConfig, api vcjobAPI, events reconcile.EventSink, c clock.WithTicker, log *slog.Logger) *VCJobController {
-	return &VCJobController{
-		cfg: cfg.withDefaults(), api: api, events: events, clock: c, log: log, gate: reconcile.NewSemaphore(reconcile.MaxRequests), makeKeys: newSSHKeys,
-		queue:   reconcile.NewLazyQueue("vcjob", reconcile.RetryDelays(), c),
-		expired: reconcile.NewLazyQueue("vcjob_ttl", reconcile.RetryDelays(), c),
-		states:  &vcjobStates{byUID: map[types.UID]*vcjobState{}},
-		ready:   make(chan struct{}),
+func newController(cfg Config, api apiServer, events reconcile.EventSink, clk clock.WithTicker, log *slog.Logger) *Controller {
+	cfg.Workers = cmp.Or(cfg.Workers, defaultWorkers)
+	cfg.Options.MaxPerStep = cmp.Or(cfg.Options.MaxPerStep, vcjob.DefaultOptions().MaxPerStep)
+	c := &Controller{
+		cfg: cfg, api: api, events: events, clock: clk, log: log, makeKeys: newSSHKeys,
+		slots:  reconcile.NewSlots(reconcile.MaxRequests),
+		queue:  reconcile.NewFairQueue("vcjob", cfg.Workers, clk),
+		runner: reconcile.NewRunner(log),
 	}
+	c.ttl = &reconcile.TTL[*batch.Job]{
+		Queue: reconcile.NewFairQueue("vcjob_ttl", max(1, cfg.Workers/4), clk), Clock: clk, Log: log,
+		Expiry: vcjob.Expiry, Cached: c.cachedJob, Get: api.Job, Delete: api.DeleteJob,
+	}
+	return c
 }
 
-// Run works until ctx ends, and returns when everything it started has ended.
-func (c *VCJobController) Run(ctx context.Context) error {
-	defer c.log.Info("Controller of Volcano's Jobs stopped")
-	var running sync.WaitGroup
-	defer running.Wait()
-	c.caches.Run(ctx, &running)
-	if !cache.WaitForCacheSync(ctx.Done(), c.synced...) {
-		return ctx.Err()
-	}
-	close(c.ready)
-	c.log.Info("Controller of Volcano's Jobs started", "workers", c.cfg.Workers)
-	for range c.cfg.Workers {
-		running.Go(func() { reconcile.Work(ctx, c.queue, c.syncJob, c.log) })
-	}
-	for range max(1, c.cfg.Workers/4) {
-		running.Go(func() { reconcile.Work(ctx, c.expired, c.syncExpired, c.log) })
-	}
-	<-ctx.Done()
-	c.queue.ShutDown()
-	c.expired.ShutDown()
-	return nil
+// Run reconciles Jobs until ctx is canceled, and returns when all its goroutines have exited.
+func (c *Controller) Run(ctx context.Context) error {
+	return c.runner.Run(ctx, reconcile.Spec{
+		Informers: c.caches.Run,
+		Synced:    c.synced,
+		Loops:     []reconcile.Loop{{Queue: c.queue, Sync: c.syncJob}, c.ttl.Loop()},
+	})
 }
 
 // Ready is closed once the controller knows the cluster and works.
-func (c *VCJobController) Ready() <-chan struct{} { return c.ready }
+func (c *Controller) Ready() <-chan struct{} { return c.runner.Ready() }
 
 // cachedJob returns the Job with that key, or nil.
-func (c *VCJobController) cachedJob(key string) (*batch.Job, error) {
+func (c *Controller) cachedJob(key string) (*batch.Job, error) {
 	o, exists, err := c.jobs.GetByKey(key)
 	if err != nil || !exists {
 		return nil, err

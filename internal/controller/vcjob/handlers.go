@@ -3,6 +3,7 @@
 package vcjob
 
 import (
+	"maps"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -14,7 +15,6 @@ import (
 	"github.com/drover-dev/drover/internal/apis/volcano/scheduling"
 	"github.com/drover-dev/drover/internal/controller/informers"
 	"github.com/drover-dev/drover/internal/controller/reconcile"
-	"github.com/drover-dev/drover/internal/core/gang"
 	"github.com/drover-dev/drover/internal/core/podstate"
 	"github.com/drover-dev/drover/internal/core/queue"
 	"github.com/drover-dev/drover/internal/core/vcjob"
@@ -23,27 +23,27 @@ import (
 // The handlers do no work: they wake the worker of a Job, and note what the caches do not hold: pods that are gone, and when a
 // PodGroup has become Unknown.
 
-func (c *VCJobController) jobAdded(j *batch.Job) {
+func (c *Controller) jobAdded(j *batch.Job) {
 	c.queue.Add(reconcile.KeyOf(j))
-	c.expire(j)
+	c.ttl.Enqueue(j)
 }
 
-func (c *VCJobController) jobUpdated(before, after *batch.Job) {
+func (c *Controller) jobUpdated(before, after *batch.Job) {
 	if reconcile.SameVersion(before, after) {
 		return
 	}
-	c.expire(after)
-	state := c.states.get(after.UID)
+	c.ttl.Enqueue(after)
+	state := c.states.Get(after.UID)
 	switch {
 	case state != nil && state.isOver(after.ResourceVersion):
-		c.states.drop(after.UID)
-	case state == nil || !state.wrote(after.ResourceVersion):
+		c.states.Delete(after.UID)
+	case state == nil || !state.job.IsOwnWrite(after):
 		c.queue.Add(reconcile.KeyOf(after))
 	}
 }
 
-func (c *VCJobController) jobDeleted(j *batch.Job) {
-	c.states.drop(j.UID)
+func (c *Controller) jobDeleted(j *batch.Job) {
+	c.states.Delete(j.UID)
 	dropJobMetrics(j)
 	c.queue.Add(reconcile.KeyOf(j)) // Commands for it are left
 }
@@ -57,18 +57,18 @@ func ownerOf(p *corev1.Pod) (key string, id types.UID) {
 	return p.Namespace + "/" + ref.Name, ref.UID
 }
 
-func (c *VCJobController) podAdded(p *corev1.Pod) {
+func (c *Controller) podAdded(p *corev1.Pod) {
 	key, id := ownerOf(p)
 	if key == "" {
 		return
 	}
-	if state := c.states.get(id); state != nil && state.expected(p.UID) && p.DeletionTimestamp == nil && !podstate.IsFinished(p) {
+	if state := c.states.Get(id); state != nil && state.expected(p.UID) && p.DeletionTimestamp == nil && p.Status.Phase == corev1.PodPending {
 		return
 	}
 	c.wake(key, id)
 }
 
-func (c *VCJobController) podUpdated(before, after *corev1.Pod) {
+func (c *Controller) podUpdated(before, after *corev1.Pod) {
 	key, id := ownerOf(after)
 	if key == "" || reconcile.SameVersion(before, after) {
 		return
@@ -90,7 +90,7 @@ func readyContainers(p *corev1.Pod) (n int) {
 	return n
 }
 
-func (c *VCJobController) podDeleted(p *corev1.Pod) {
+func (c *Controller) podDeleted(p *corev1.Pod) {
 	if _, exists, err := c.jobs.GetByKey(p.Namespace + "/" + p.Labels[batch.JobNameKey]); err == nil && exists {
 		c.queue.Add(p.Namespace + "/" + p.Labels[batch.JobNameKey]) // a later Job of the name may wait for this one to go
 	}
@@ -102,13 +102,13 @@ func (c *VCJobController) podDeleted(p *corev1.Pod) {
 }
 
 // wake has a Job looked at: at once, unless it is wide and was looked at a moment ago.
-func (c *VCJobController) wake(key string, id types.UID) {
-	if state := c.states.get(id); state != nil {
+func (c *Controller) wake(key string, id types.UID) {
+	if state := c.states.Get(id); state != nil {
 		state.mu.Lock()
-		wide, since := state.pods > c.cfg.WideJob, c.clock.Since(state.lastSync)
+		wide, since := state.pods > wideJobPods, c.clock.Since(state.lastSync)
 		state.mu.Unlock()
-		if wide && since < c.cfg.WidePeriod {
-			c.queue.AddAfter(key, c.cfg.WidePeriod-since)
+		if wide && since < wideSyncPeriod {
+			c.queue.AddAfter(key, wideSyncPeriod-since)
 			return
 		}
 	}
@@ -125,32 +125,32 @@ func groupJob(g *scheduling.PodGroup) (key string, id types.UID) {
 }
 
 // groupDeleted wakes the Job of a PodGroup, unless nothing was left to do for it.
-func (c *VCJobController) groupDeleted(g *scheduling.PodGroup) {
+func (c *Controller) groupDeleted(g *scheduling.PodGroup) {
 	key, id := groupJob(g)
 	if key == "" {
 		return
 	}
-	if j, err := c.cachedJob(key); err == nil && j != nil && j.UID == id && vcjob.IsFinal(j.Status.State.Phase) && c.states.get(id) == nil {
+	if j, err := c.cachedJob(key); err == nil && j != nil && j.UID == id && vcjob.IsFinal(j.Status.State.Phase) && c.states.Get(id) == nil {
 		return
 	}
 	c.queue.Add(key)
 }
 
-func (c *VCJobController) groupChanged(g *scheduling.PodGroup) {
+func (c *Controller) groupChanged(g *scheduling.PodGroup) {
 	if key, id := groupJob(g); key != "" {
-		if state := c.states.get(id); state == nil || !state.madeGroup(g.ResourceVersion) {
+		if state := c.states.Get(id); state == nil || !state.group.IsOwnWrite(g) {
 			c.queue.Add(key)
 		}
 	}
 }
 
-func (c *VCJobController) groupUpdated(before, after *scheduling.PodGroup) {
+func (c *Controller) groupUpdated(before, after *scheduling.PodGroup) {
 	key, id := groupJob(after)
 	if key == "" || reconcile.SameVersion(before, after) {
 		return
 	}
 	if before.Status.Phase != after.Status.Phase {
-		if state := c.states.get(id); state != nil {
+		if state := c.states.Get(id); state != nil {
 			state.mu.Lock()
 			state.unknownSince = time.Time{}
 			if after.Status.Phase == scheduling.GroupUnknown {
@@ -161,19 +161,20 @@ func (c *VCJobController) groupUpdated(before, after *scheduling.PodGroup) {
 		c.queue.Add(key)
 		return
 	}
-	if !reconcile.SameConditions(before.Status.Conditions, after.Status.Conditions) || before.Annotations[gang.GrantedKey] != after.Annotations[gang.GrantedKey] || (before.DeletionTimestamp == nil) != (after.DeletionTimestamp == nil) || before.Generation != after.Generation {
+	if !reconcile.SameConditions(before.Status.Conditions, after.Status.Conditions) || !maps.Equal(before.Annotations, after.Annotations) ||
+		(before.DeletionTimestamp == nil) != (after.DeletionTimestamp == nil) || before.Generation != after.Generation {
 		c.queue.Add(key)
 	}
 }
 
-func (c *VCJobController) commandAdded(cmd *bus.Command) {
+func (c *Controller) commandAdded(cmd *bus.Command) {
 	if key := informers.CommandTarget(cmd); key != "" {
 		c.queue.Add(key)
 	}
 }
 
 // queueChanged wakes the Jobs that wait for a queue, and those that may wait for it from now on.
-func (c *VCJobController) queueChanged(q *scheduling.Queue) {
+func (c *Controller) queueChanged(q *scheduling.Queue) {
 	for _, o := range c.jobs.List() {
 		if j := o.(*batch.Job); j.Spec.Queue == q.Name && (j.Status.State.Reason == "QueueNotFound" || j.Status.State.Phase == batch.Pending && j.Status.Pending == 0) {
 			c.queue.Add(reconcile.KeyOf(j))
@@ -182,7 +183,7 @@ func (c *VCJobController) queueChanged(q *scheduling.Queue) {
 }
 
 // queueUpdated does so when a queue opens or closes.
-func (c *VCJobController) queueUpdated(before, after *scheduling.Queue) {
+func (c *Controller) queueUpdated(before, after *scheduling.Queue) {
 	if queue.TakesJobs(before) != queue.TakesJobs(after) {
 		c.queueChanged(after)
 	}

@@ -66,7 +66,7 @@ func (w *vcWorld) sshSecret() map[string]string {
 }
 
 func TestAJobKeepsItsKeysWhileItGoesOn(t *testing.T) {
-	w := newVCWorld(t, VCJobConfig{})
+	w := newVCWorld(t, Config{})
 	w.submit(vcJob(vcTask("t", 2), vcPolicy("PodFailed", "RestartTask"), vcPolicy("PodEvicted", "RestartJob"), func(j *batch.Job) {
 		j.Spec.MaxRetry, j.Spec.Plugins = 9, map[string][]string{"ssh": {}}
 	}))

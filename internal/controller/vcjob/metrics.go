@@ -26,7 +26,7 @@ var (
 	})
 )
 
-var registerVCJobMetrics = sync.OnceFunc(func() {
+var registerMetrics = sync.OnceFunc(func() {
 	legacyregistry.MustRegister(vcjobsCompleted, vcjobsFailed, vcjobPodLatency)
 })
 

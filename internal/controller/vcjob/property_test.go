@@ -7,6 +7,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"testing"
 	"time"
 
@@ -17,8 +18,8 @@ import (
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/apis/volcano/bus"
 	"github.com/drover-dev/drover/internal/apis/volcano/scheduling"
-	"github.com/drover-dev/drover/internal/controller/reconcile"
 	"github.com/drover-dev/drover/internal/controller/reconciletest"
+	"github.com/drover-dev/drover/internal/core/vcjob"
 	"github.com/drover-dev/drover/internal/testutil/simulate"
 )
 
@@ -55,16 +56,14 @@ type vcStorm struct {
 func newVCStorm(t *testing.T, seed uint64) *vcStorm {
 	t.Helper()
 	rng := rand.New(rand.NewPCG(seed, 77))
-	cfg := VCJobConfig{}
+	cfg := Config{}
 	cfg.Options.Own = rng.IntN(3) == 0
 	cfg.Options.Native = cfg.Options.Own && rng.IntN(2) == 0
 	s := &vcStorm{t: t, rng: rng, w: newVCWorld(t, cfg), faults: []float64{0, 0.02, 0.2}[rng.IntN(3)]}
-	if rng.IntN(2) == 0 {
-		s.w.others = reconcile.CalmSyncs
-		s.w.start()
-	}
 	s.w.cluster.Fault = s.fault
-	s.w.submit(s.randomJob())
+	j := s.randomJob()
+	j.Annotations = map[string]string{vcjob.RespectMinimumKey: strconv.FormatBool(rng.IntN(2) == 0)}
+	s.w.submit(j)
 	return s
 }
 

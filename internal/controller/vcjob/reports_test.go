@@ -22,18 +22,18 @@ import (
 
 // countingAPI counts updates of PodGroups.
 type countingAPI struct {
-	vcjobAPI
+	apiServer
 	updates int
 }
 
-func (a *countingAPI) UpdateGroup(ctx context.Context, g *scheduling.PodGroup) (*scheduling.PodGroup, error) {
+func (a *countingAPI) UpdateGroup(ctx context.Context, before, g *scheduling.PodGroup) (*scheduling.PodGroup, error) {
 	a.updates++
-	return a.vcjobAPI.UpdateGroup(ctx, g)
+	return a.apiServer.UpdateGroup(ctx, before, g)
 }
 
 func TestAPodGroupAsksForAsMuchMemoryAsItsPodsTogether(t *testing.T) {
-	w := newVCWorld(t, VCJobConfig{})
-	api := &countingAPI{vcjobAPI: w.c.api}
+	w := newVCWorld(t, Config{})
+	api := &countingAPI{apiServer: w.c.api}
 	w.c.api = api
 	w.submit(vcJob(vcTask("t", 4, func(s *batch.TaskSpec) {
 		s.Template.Spec.Containers[0].Resources.Requests = corev1.ResourceList{"memory": resource.MustParse("1.5Gi")}
@@ -51,7 +51,7 @@ func TestAPodGroupAsksForAsMuchMemoryAsItsPodsTogether(t *testing.T) {
 }
 
 // quotaAPI has a quota of one claim, one Service and one Secret. As in kube-apiserver, the quota is asked before the store.
-type quotaAPI struct{ vcjobAPI }
+type quotaAPI struct{ apiServer }
 
 func (a quotaAPI) Create(ctx context.Context, o metav1.Object) error {
 	switch o.(type) {
@@ -60,7 +60,7 @@ func (a quotaAPI) Create(ctx context.Context, o metav1.Object) error {
 			return apierrors.NewForbidden(schema.GroupResource{Resource: "things"}, o.GetName(), errors.New("exceeded quota: q, requested: things=1, used: things=1, limited: things=1"))
 		}
 	}
-	return a.vcjobAPI.Create(ctx, o)
+	return a.apiServer.Create(ctx, o)
 }
 
 func TestAJobIsNotRefusedForTheQuotaThatItsOwnObjectsHaveUsedUp(t *testing.T) {
@@ -75,7 +75,7 @@ func TestAJobIsNotRefusedForTheQuotaThatItsOwnObjectsHaveUsedUp(t *testing.T) {
 		"secret":  func(j *batch.Job) { j.Spec.Plugins = map[string][]string{"ssh": {}} },
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newVCWorld(t, VCJobConfig{})
+			w := newVCWorld(t, Config{})
 			w.c.api = quotaAPI{w.c.api}
 			w.submit(vcJob(vcTask("t", 1), change))
 			w.pass(time.Minute)
@@ -89,7 +89,7 @@ func TestAJobIsNotRefusedForTheQuotaThatItsOwnObjectsHaveUsedUp(t *testing.T) {
 }
 
 func TestATaskStartsWhenTheContainersOfTheOneBeforeAreReady(t *testing.T) {
-	w := newVCWorld(t, VCJobConfig{})
+	w := newVCWorld(t, Config{})
 	w.submit(vcJob(vcTask("a", 1), vcTask("b", 1, func(s *batch.TaskSpec) { s.DependsOn = &batch.DependsOn{Name: []string{"a"}} })))
 	w.settle()
 	w.admit()
@@ -105,7 +105,7 @@ func TestATaskStartsWhenTheContainersOfTheOneBeforeAreReady(t *testing.T) {
 }
 
 func TestAJobThatVolcanoHasStartedQueuesAgainAfterARestart(t *testing.T) {
-	w := newVCWorld(t, VCJobConfig{})
+	w := newVCWorld(t, Config{})
 	w.submit(vcJob(vcTask("a", 1), vcPolicy("PodFailed", "RestartJob")))
 	w.settle()
 	w.admit()
@@ -124,7 +124,7 @@ func TestAJobThatVolcanoHasStartedQueuesAgainAfterARestart(t *testing.T) {
 }
 
 func TestAJobThatAsksForMoreThanCanBeCountedIsLookedAtAFewTimes(t *testing.T) {
-	w := newVCWorld(t, VCJobConfig{})
+	w := newVCWorld(t, Config{})
 	w.c.api = jsonAPI{w.c.api}
 	w.submit(vcJob(vcTask("t", 4, func(s *batch.TaskSpec) {
 		s.Template.Spec.Containers[0].Resources.Requests = corev1.ResourceList{"memory": resource.MustParse("4Ei")}
@@ -136,7 +136,7 @@ func TestAJobThatAsksForMoreThanCanBeCountedIsLookedAtAFewTimes(t *testing.T) {
 }
 
 // jsonAPI stores PodGroups as JSON, as the API server does.
-type jsonAPI struct{ vcjobAPI }
+type jsonAPI struct{ apiServer }
 
 func readAgain(t *scheduling.PodGroup) *scheduling.PodGroup {
 	text, err := json.Marshal(t)
@@ -151,9 +151,9 @@ func readAgain(t *scheduling.PodGroup) *scheduling.PodGroup {
 }
 
 func (a jsonAPI) CreateGroup(ctx context.Context, g *scheduling.PodGroup) (*scheduling.PodGroup, error) {
-	return a.vcjobAPI.CreateGroup(ctx, readAgain(g))
+	return a.apiServer.CreateGroup(ctx, readAgain(g))
 }
 
-func (a jsonAPI) UpdateGroup(ctx context.Context, g *scheduling.PodGroup) (*scheduling.PodGroup, error) {
-	return a.vcjobAPI.UpdateGroup(ctx, readAgain(g))
+func (a jsonAPI) UpdateGroup(ctx context.Context, before, g *scheduling.PodGroup) (*scheduling.PodGroup, error) {
+	return a.apiServer.UpdateGroup(ctx, before, readAgain(g))
 }

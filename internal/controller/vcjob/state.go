@@ -15,16 +15,19 @@ import (
 	"github.com/drover-dev/drover/internal/apis/volcano/bus"
 	"github.com/drover-dev/drover/internal/apis/volcano/scheduling"
 	"github.com/drover-dev/drover/internal/controller/reconcile"
+	"github.com/drover-dev/drover/internal/core/backoff"
 	"github.com/drover-dev/drover/internal/core/vcjob"
 )
 
-// vcjobState is what is remembered of one Job, by UID, between its syncs. All of it can be had again from the API server, but for
+// jobState is what is remembered of one Job, by UID, between its syncs. All of it can be had again from the API server, but for
 // what was done to pods in the last moments; see vcjob.Lost.
-type vcjobState struct {
+type jobState struct {
+	job    reconcile.Overlay[*batch.Job]
+	group  reconcile.Overlay[*scheduling.PodGroup]
+	native reconcile.Overlay[*schedulingv1beta1.PodGroup]
+
 	mu           sync.Mutex
-	written      string             // resource version of our last status write
 	over         string             // resource version of the Job for which the last sync has left nothing to do; "": there is something
-	groupMade    string             // resource version of the PodGroup that we have made
 	unknownSince time.Time          // when the PodGroup was seen to become Unknown
 	expect       map[types.UID]bool // pods made by us that the watch has not told of yet
 	lastSync     time.Time
@@ -32,7 +35,6 @@ type vcjobState struct {
 
 	// What follows belongs to the worker that syncs the Job; the queue gives a key to one worker at a time.
 
-	stored *batch.Job // newer than the cache
 	// known are the pods that the cache had when it was last looked at. Those that it has no longer are gone.
 	known  map[types.UID]*corev1.Pod
 	gone   []vcjob.Gone // what others have deleted and nobody has acted upon
@@ -45,8 +47,6 @@ type vcjobState struct {
 	unresolved map[string]bool
 	taken      map[string]string // names that other pods have, with the version of which that is known
 
-	group     *scheduling.PodGroup // as we have written it last
-	native    *schedulingv1beta1.PodGroup
 	groupGone types.UID          // that we have deleted
 	handled   map[types.UID]bool // Commands that we have deleted
 
@@ -57,19 +57,20 @@ type vcjobState struct {
 	refusals   int
 	retryAt    time.Time // not before then is a refused creation tried again
 
-	lastWrite  time.Time       // of the status
+	replacements backoff.Replacements // of pods
+
 	dirtySince time.Time       // since when the stored status says less than it should; zero: it says all
 	told       map[string]bool // delayed actions and waits that were told of
 }
 
-func newVCJobState() *vcjobState {
-	return &vcjobState{
+func newJobState() *jobState {
+	return &jobState{
 		expect: map[types.UID]bool{}, known: map[types.UID]*corev1.Pod{}, made: map[types.UID]*corev1.Pod{}, marked: map[types.UID]string{}, going: map[types.UID]bool{},
 		unresolved: map[string]bool{}, taken: map[string]string{}, handled: map[types.UID]bool{}, told: map[string]bool{},
 	}
 }
 
-func (s *vcjobState) takenNames() map[string]bool {
+func (s *jobState) takenNames() map[string]bool {
 	if len(s.taken) == 0 {
 		return nil
 	}
@@ -81,7 +82,7 @@ func (s *vcjobState) takenNames() map[string]bool {
 }
 
 // noteGone notes that others have deleted a pod.
-func (s *vcjobState) noteGone(g vcjob.Gone) {
+func (s *jobState) noteGone(g vcjob.Gone) {
 	for _, other := range s.gone {
 		if other.Task == g.Task && other.Index == g.Index {
 			return
@@ -91,53 +92,28 @@ func (s *vcjobState) noteGone(g vcjob.Gone) {
 }
 
 // noteGonePod does so for a pod, unless we have deleted it.
-func (s *vcjobState) noteGonePod(p *corev1.Pod, now time.Time) {
+func (s *jobState) noteGonePod(p *corev1.Pod, now time.Time) {
+	s.replacements.Observe(p.Name, p.CreationTimestamp.Time, now)
 	_, marked := s.marked[p.UID]
 	if g, ok := vcjob.GoneFrom(p, now); ok && !marked && !s.going[p.UID] {
 		s.noteGone(g)
 	}
 }
 
-// wrote reports whether our last status write has made that version.
-func (s *vcjobState) wrote(version string) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.written == version
-}
-
-func (s *vcjobState) setWritten(version string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.written = version
-}
-
 // isOver reports whether the last sync has left nothing to do for that version of the Job.
-func (s *vcjobState) isOver(version string) bool {
+func (s *jobState) isOver(version string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.over == version
 }
 
-func (s *vcjobState) setOver(version string) {
+func (s *jobState) setOver(version string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.over = version
 }
 
-func (s *vcjobState) setGroupMade(version string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.groupMade = version
-}
-
-// madeGroup reports whether we have made that version of the PodGroup.
-func (s *vcjobState) madeGroup(version string) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.groupMade == version
-}
-
-func (s *vcjobState) expected(id types.UID) bool {
+func (s *jobState) expected(id types.UID) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	known := s.expect[id]
@@ -146,56 +122,14 @@ func (s *vcjobState) expected(id types.UID) bool {
 }
 
 // groupUnknownSince returns when the watch has told that the PodGroup is Unknown; zero: it has not, or that was acted upon.
-func (s *vcjobState) groupUnknownSince() time.Time {
+func (s *jobState) groupUnknownSince() time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.unknownSince
 }
 
-// newest returns the later of what the cache holds and what we have written or read ourselves.
-func (s *vcjobState) newest(cached *batch.Job) *batch.Job {
-	if s.stored == nil || s.stored.UID != cached.UID {
-		return cached
-	}
-	if reconcile.IsAsNew(cached, s.stored) {
-		s.stored = nil
-		return cached
-	}
-	return s.stored
-}
-
-// vcjobStates holds the states of all Jobs that are not over. It is safe for concurrent use.
-type vcjobStates struct {
-	mu    sync.Mutex
-	byUID map[types.UID]*vcjobState
-}
-
-func (s *vcjobStates) get(id types.UID) *vcjobState {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.byUID[id]
-}
-
-// begin returns the state of a Job, and whether it was made by this call.
-func (s *vcjobStates) begin(id types.UID) (state *vcjobState, isNew bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if state := s.byUID[id]; state != nil {
-		return state, false
-	}
-	state = newVCJobState()
-	s.byUID[id] = state
-	return state, true
-}
-
-func (s *vcjobStates) drop(id types.UID) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.byUID, id)
-}
-
 // withOverlay returns p as our own writes have left it.
-func (s *vcjobState) withOverlay(p *corev1.Pod, now time.Time) *corev1.Pod {
+func (s *jobState) withOverlay(p *corev1.Pod, now time.Time) *corev1.Pod {
 	restart, marked := s.marked[p.UID]
 	_, shown := p.Annotations[batch.OutOfSyncKey]
 	going := s.going[p.UID] && p.DeletionTimestamp == nil
@@ -223,7 +157,7 @@ func (s *vcjobState) withOverlay(p *corev1.Pod, now time.Time) *corev1.Pod {
 }
 
 // commandsLeft returns the Commands that we have not deleted, and forgets those that the watch does not tell of any more.
-func (s *vcjobState) commandsLeft(all []any) []*bus.Command {
+func (s *jobState) commandsLeft(all []any) []*bus.Command {
 	var left []*bus.Command
 	seen := make(map[types.UID]bool, len(all))
 	for _, o := range all {

@@ -10,17 +10,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
-	"github.com/drover-dev/drover/internal/apis/volcano/scheduling"
-	"github.com/drover-dev/drover/internal/controller/reconcile"
 	"github.com/drover-dev/drover/internal/controller/reconciletest"
-	"github.com/drover-dev/drover/internal/core/vcjob"
 	"github.com/drover-dev/drover/internal/testutil/simulate"
 )
 
@@ -57,7 +52,7 @@ func vcDelayed(event batch.Event, action batch.Action, d time.Duration) func(*ba
 }
 
 func TestVCStoryOrdinaryLife(t *testing.T) {
-	w := newVCWorld(t, VCJobConfig{})
+	w := newVCWorld(t, Config{})
 	w.turn("a Job of two pods with the plugins env and svc is submitted", func() {
 		w.submit(vcJob(vcTask("t", 2), func(j *batch.Job) { j.Spec.Plugins = map[string][]string{"env": {}, "svc": {}} }))
 	})
@@ -72,7 +67,7 @@ func TestVCStoryOrdinaryLife(t *testing.T) {
 }
 
 func TestVCStoryRestartJobUntilRetriesAreUsedUp(t *testing.T) {
-	w := newVCWorld(t, VCJobConfig{})
+	w := newVCWorld(t, Config{})
 	w.turn("a Job is submitted that restarts when a pod fails, maxRetry 2", func() {
 		w.submit(vcJob(vcTask("bad", 1), vcTask("good", 1), vcPolicy("PodFailed", "RestartJob"), func(j *batch.Job) { j.Spec.MaxRetry = 2 }))
 	})
@@ -89,7 +84,7 @@ func TestVCStoryRestartJobUntilRetriesAreUsedUp(t *testing.T) {
 }
 
 func TestVCStoryRestartPod(t *testing.T) {
-	w := newVCWorld(t, VCJobConfig{})
+	w := newVCWorld(t, Config{})
 	w.turn("a Job of three pods, two needed, that restarts pods which fail", func() {
 		w.submit(vcJob(vcTask("t", 3), vcPolicy("PodFailed", "RestartPod"), func(j *batch.Job) {
 			j.Spec.Plugins = map[string][]string{"svc": {}}
@@ -104,7 +99,7 @@ func TestVCStoryRestartPod(t *testing.T) {
 }
 
 func TestVCStoryAbortAndResume(t *testing.T) {
-	w := newVCWorld(t, VCJobConfig{})
+	w := newVCWorld(t, Config{})
 	w.turn("a Job of two pods", func() { w.submit(vcJob(vcTask("t", 2))) })
 	w.turn("admitted", w.admit)
 	w.turn("all run", w.startAll)
@@ -120,7 +115,7 @@ func TestVCStoryAbortAndResume(t *testing.T) {
 }
 
 func TestVCStoryDelayedActions(t *testing.T) {
-	w := newVCWorld(t, VCJobConfig{})
+	w := newVCWorld(t, Config{})
 	w.turn("a Job whose pods may wait for ten seconds", func() {
 		w.submit(vcJob(vcTask("t", 2, func(t *batch.TaskSpec) { t.MinAvailable = ptr.To[int32](1) }), vcDelayed("PodPending", "RestartPod", 10*time.Second)))
 	})
@@ -136,7 +131,7 @@ func TestVCStoryDelayedActions(t *testing.T) {
 }
 
 func TestVCStoryQuota(t *testing.T) {
-	w := newVCWorld(t, VCJobConfig{})
+	w := newVCWorld(t, Config{})
 	w.cluster.Quota = 1
 	w.turn("a Job of two pods in a namespace with room for one", func() { w.submit(vcJob(vcTask("t", 2))) })
 	w.turn("admitted", w.admit)
@@ -148,7 +143,7 @@ func TestVCStoryQuota(t *testing.T) {
 }
 
 func TestVCStoryPodWebhookDown(t *testing.T) {
-	w := newVCWorld(t, VCJobConfig{})
+	w := newVCWorld(t, Config{})
 	w.cluster.PodWebhookDown = true
 	w.turn("a Job while nobody answers for the webhook of pods", func() { w.submit(vcJob(vcTask("t", 1))) })
 	w.turn("admitted", w.admit)
@@ -160,7 +155,7 @@ func TestVCStoryPodWebhookDown(t *testing.T) {
 }
 
 func TestVCStoryScaling(t *testing.T) {
-	w := newVCWorld(t, VCJobConfig{})
+	w := newVCWorld(t, Config{})
 	w.turn("a Job of two pods that restarts when a pod is evicted", func() {
 		w.submit(vcJob(vcTask("t", 2), vcPolicy("PodEvicted", "RestartJob"), func(j *batch.Job) { j.Spec.Plugins = map[string][]string{"svc": {}} }))
 	})
@@ -183,7 +178,7 @@ func TestVCStoryScaling(t *testing.T) {
 }
 
 func TestVCStoryDependencies(t *testing.T) {
-	w := newVCWorld(t, VCJobConfig{})
+	w := newVCWorld(t, Config{})
 	w.turn("train waits for prep", func() {
 		w.submit(vcJob(vcTask("prep", 1), vcTask("train", 2, func(t *batch.TaskSpec) { t.DependsOn = &batch.DependsOn{Name: []string{"prep"}} }),
 			func(j *batch.Job) { j.Spec.MinAvailable = 1 }))
@@ -196,7 +191,7 @@ func TestVCStoryDependencies(t *testing.T) {
 }
 
 func TestAJobThatGotPastAdmissionWithTooManyPodsIsToldOfAndLeftAlone(t *testing.T) {
-	w := newVCWorld(t, VCJobConfig{})
+	w := newVCWorld(t, Config{})
 	j := vcJob(vcTask("t", math.MaxInt32), func(j *batch.Job) { j.Spec.Plugins = map[string][]string{"svc": {}} })
 	j.Namespace, j.Name = "default", "j"
 	simulate.Add(w.cluster, j)
@@ -210,7 +205,7 @@ func TestAJobThatGotPastAdmissionWithTooManyPodsIsToldOfAndLeftAlone(t *testing.
 }
 
 func TestWhatSomebodyDeletesOfARunningJobIsMadeAgainBeforeItsNextPod(t *testing.T) {
-	w := newVCWorld(t, VCJobConfig{})
+	w := newVCWorld(t, Config{})
 	w.submit(vcJob(vcTask("t", 2), func(j *batch.Job) { j.Spec.Plugins = map[string][]string{"svc": {}} }))
 	w.settle()
 	w.admit()
@@ -237,7 +232,7 @@ func TestWhatSomebodyDeletesOfARunningJobIsMadeAgainBeforeItsNextPod(t *testing.
 // A watch that was cut begins anew with what is there. That pods are gone is told after the cache has lost them, and by their last known
 // state.
 func TestARestartIsNotTakenForAnEvictionWhenTheWatchWasCutMeanwhile(t *testing.T) {
-	w := newVCWorld(t, VCJobConfig{})
+	w := newVCWorld(t, Config{})
 	w.submit(vcJob(vcTask("t", 2), vcPolicy("PodFailed", "RestartTask"), vcPolicy("PodEvicted", "AbortJob")))
 	w.settle()
 	w.admit()
@@ -274,115 +269,9 @@ func TestARestartIsNotTakenForAnEvictionWhenTheWatchWasCutMeanwhile(t *testing.T
 	w.checkInvariants()
 }
 
-func TestInARushAShortJobIsToldOfInOneWrite(t *testing.T) {
-	w := newVCWorld(t, VCJobConfig{})
-	w.others = reconcile.CalmSyncs
-	w.start()
-	w.submit(vcJob(vcTask("t", 1)))
-	w.pass(time.Second)
-	w.admit()
-	w.pass(time.Second)
-	if got := w.phase(); got != "" {
-		t.Errorf("it is told of as %s while there is better to do", got)
-	}
-	w.startAll()
-	w.cluster.Finish(w.mustPod("t", 0), 0)
-	w.pass(time.Second)
-	var phases []batch.JobPhase
-	for _, c := range w.job().Status.Conditions {
-		phases = append(phases, c.Status)
-	}
-	if diff := cmp.Diff([]batch.JobPhase{batch.Pending, batch.Running, batch.Completed}, phases); diff != "" {
-		t.Errorf("conditions (-want +got):\n%s", diff)
-	}
-	if n := w.cluster.Requests()["PUT status"]; n != 1 {
-		t.Errorf("its status is written %d times: %v", n, w.cluster.Requests())
-	}
-	w.checkInvariants()
-}
-
-func TestInARushThePodGroupOfAnEndedJobStaysForAWhile(t *testing.T) {
-	for name, tc := range map[string]struct {
-		end  func(w *vcWorld)
-		wait time.Duration
-	}{
-		"until the end of the rush":          {func(w *vcWorld) { w.c.rush.Leave(); w.c.rush.Leave(); w.c.queue.Add("default/j") }, time.Second},
-		"not for longer than a rush counts":  {func(*vcWorld) {}, reconcile.LongestRush},
-		"and goes after a restart all alike": {func(w *vcWorld) { w.others = 0; w.start() }, time.Second},
-	} {
-		t.Run(name, func(t *testing.T) {
-			w := newVCWorld(t, VCJobConfig{})
-			w.others = reconcile.CalmSyncs
-			w.start()
-			w.submit(vcJob(vcTask("t", 1)))
-			w.pass(time.Second)
-			w.admit()
-			w.pass(time.Second)
-			w.startAll()
-			w.cluster.Finish(w.mustPod("t", 0), 0)
-			w.pass(time.Second)
-			if got := w.phase(); got != batch.Completed {
-				t.Fatalf("it is %q, want Completed", got)
-			}
-			if w.groups() == 0 {
-				t.Error("its PodGroup is deleted while there is better to do")
-			}
-			tc.end(w)
-			w.pass(tc.wait)
-			if w.groups() != 0 {
-				t.Errorf("its PodGroup is there %v later", tc.wait)
-			}
-			w.checkInvariants()
-		})
-	}
-}
-
-func TestInARushThePodGroupOfAnEndedJobMakesRoomInItsQueue(t *testing.T) {
-	w := newVCWorld(t, VCJobConfig{Options: vcjob.Options{Own: true}})
-	simulate.Add(w.cluster, &scheduling.Queue{ObjectMeta: metav1.ObjectMeta{Name: "small"}, Spec: scheduling.QueueSpec{Capability: corev1.ResourceList{"pods": resource.MustParse("1")}}})
-	w.others = reconcile.CalmSyncs
-	w.start()
-	w.submit(vcJob(vcTask("t", 1), func(j *batch.Job) { j.Spec.Queue = "small" }))
-	w.pass(time.Second)
-	w.admit()
-	w.pass(time.Second)
-	w.startAll()
-	w.cluster.Finish(w.mustPod("t", 0), 0)
-	w.pass(time.Second)
-	if got := w.phase(); got != batch.Completed {
-		t.Fatalf("it is %q, want Completed", got)
-	}
-	if w.groups() != 0 {
-		t.Error("others wait for the room of its PodGroup, which is still there")
-	}
-}
-
-func TestInARushAJobThatWaitsIsToldOfInTime(t *testing.T) {
-	for name, tc := range map[string]struct {
-		end  func(w *vcWorld)
-		wait time.Duration
-	}{
-		"at the end of the rush":    {func(w *vcWorld) { w.c.rush.Leave(); w.c.rush.Leave(); w.c.queue.Add("default/j") }, time.Second},
-		"before the rush has ended": {func(*vcWorld) {}, reconcile.LongestRush},
-	} {
-		t.Run(name, func(t *testing.T) {
-			w := newVCWorld(t, VCJobConfig{})
-			w.others = reconcile.CalmSyncs
-			w.start()
-			w.submit(vcJob(vcTask("t", 1)))
-			w.pass(time.Second)
-			tc.end(w)
-			w.pass(tc.wait)
-			if got := w.phase(); got != batch.Pending {
-				t.Errorf("after %v it is %q, want Pending", tc.wait, got)
-			}
-		})
-	}
-}
-
 func TestAJobOfTenThousandPodsCostsLittleMoreThanTheirCreation(t *testing.T) {
 	const pods = 10_000
-	w := newVCWorld(t, VCJobConfig{})
+	w := newVCWorld(t, Config{})
 	w.submit(vcJob(vcTask("t", pods), vcPolicy("PodFailed", "RestartPod"), func(j *batch.Job) { j.Spec.Plugins = map[string][]string{"env": {}} }))
 	w.settle()
 	w.admit()

@@ -24,17 +24,15 @@ import (
 	"github.com/drover-dev/drover/internal/apis/volcano/scheduling"
 	"github.com/drover-dev/drover/internal/controller/informers"
 	"github.com/drover-dev/drover/internal/controller/reconcile"
-	"github.com/drover-dev/drover/internal/core/gang"
 	"github.com/drover-dev/drover/internal/core/queue"
 	"github.com/drover-dev/drover/internal/core/vcjob"
 )
 
-// vcjobRounds bounds how many steps one sync takes; what is left then is for the next.
-const vcjobRounds = 12
+// maxStepsPerSync bounds how many steps one sync takes; what is left then is for the next.
+const maxStepsPerSync = 12
 
 // syncJob looks at one Job and takes the steps that are to be taken now.
-func (c *VCJobController) syncJob(ctx context.Context, key string) error {
-	defer c.rush.During(c.queue)()
+func (c *Controller) syncJob(ctx context.Context, key string) error {
 	cached, err := c.cachedJob(key)
 	if err != nil {
 		return fmt.Errorf("reading Job %s from the cache: %w", key, err)
@@ -46,9 +44,15 @@ func (c *VCJobController) syncJob(ctx context.Context, key string) error {
 		c.events.Event(cached, corev1.EventTypeWarning, vcjob.ReasonFailedCreate, fmt.Sprintf("The job has more than the %d pods that a job may have", vcjob.MaxPods))
 		return nil
 	}
-	state, isNew := c.states.begin(cached.UID)
+	state, isNew := c.states.Ensure(cached.UID, newJobState)
+	defer func() {
+		// The delete handler may have run before the state existed.
+		if current, err := c.cachedJob(key); err == nil && (current == nil || current.UID != cached.UID) {
+			c.states.Delete(cached.UID)
+		}
+	}()
 	state.setOver("")
-	s := &vcjobSync{c: c, key: key, state: state, job: state.newest(cached)}
+	s := &jobSync{c: c, key: key, state: state, job: state.job.Newest(cached)}
 	if isNew {
 		pods, err := c.podsOf(cached)
 		if err != nil {
@@ -65,7 +69,7 @@ func (c *VCJobController) syncJob(ctx context.Context, key string) error {
 }
 
 // podsOf returns the pods in the cache that a Job controls.
-func (c *VCJobController) podsOf(j *batch.Job) ([]*corev1.Pod, error) {
+func (c *Controller) podsOf(j *batch.Job) ([]*corev1.Pod, error) {
 	found, err := c.pods.ByIndex(informers.PodsOfJob, string(j.UID))
 	if err != nil {
 		return nil, fmt.Errorf("reading pods from the cache: %w", err)
@@ -80,7 +84,7 @@ func (c *VCJobController) podsOf(j *batch.Job) ([]*corev1.Pod, error) {
 }
 
 // dropCommands deletes Commands for a Job that does not exist.
-func (c *VCJobController) dropCommands(ctx context.Context, key string) error {
+func (c *Controller) dropCommands(ctx context.Context, key string) error {
 	commands, err := c.commandsOf(key)
 	if err != nil || len(commands) == 0 {
 		return err
@@ -92,7 +96,7 @@ func (c *VCJobController) dropCommands(ctx context.Context, key string) error {
 	if _, err := c.api.Job(ctx, namespace, name); !apierrors.IsNotFound(err) {
 		return err // there is one: the cache will tell
 	}
-	var none vcjobState
+	var none jobState
 	for _, cmd := range none.commandsLeft(commands) {
 		if err := c.api.DeleteCommand(ctx, cmd); err != nil && !reconcile.IsGone(err) {
 			return fmt.Errorf("deleting Command %q for a Job that does not exist: %w", cmd.Name, err)
@@ -101,7 +105,7 @@ func (c *VCJobController) dropCommands(ctx context.Context, key string) error {
 	return nil
 }
 
-func (c *VCJobController) commandsOf(key string) ([]any, error) {
+func (c *Controller) commandsOf(key string) ([]any, error) {
 	found, err := c.commands.ByIndex(informers.CommandsFor, key)
 	if err != nil {
 		return nil, fmt.Errorf("reading Commands from the cache: %w", err)
@@ -109,11 +113,11 @@ func (c *VCJobController) commandsOf(key string) ([]any, error) {
 	return found, nil
 }
 
-// vcjobSync is one look at one Job.
-type vcjobSync struct {
-	c      *VCJobController
+// jobSync is one look at one Job.
+type jobSync struct {
+	c      *Controller
 	key    string
-	state  *vcjobState
+	state  *jobState
 	job    *batch.Job // changes with every write
 	wakeIn time.Duration
 	sure   bool // claims and objects of plugins were found or made in this very sync
@@ -122,11 +126,11 @@ type vcjobSync struct {
 	errs []error
 }
 
-func (s *vcjobSync) run(ctx context.Context) error {
+func (s *jobSync) run(ctx context.Context) error {
 	if err := s.catchUp(ctx); err != nil {
 		return err
 	}
-	for range vcjobRounds {
+	for range maxStepsPerSync {
 		o, err := s.observe()
 		if err != nil {
 			return err
@@ -135,6 +139,9 @@ func (s *vcjobSync) run(ctx context.Context) error {
 		s.c.log.Debug("Decided", "job", s.key, "because", plan.Because)
 		s.wake(plan.After)
 		s.tellDelayed(plan.Delayed)
+		if len(plan.Delayed) > 0 { // a policy timeout is a deadline
+			s.c.queue.AddWithPriority(s.key, reconcile.Urgent, plan.Delayed[0].Due.Sub(o.Now))
+		}
 		again, err := s.carryOut(ctx, o, plan)
 		if err != nil || len(s.errs) > 0 {
 			return errors.Join(append(s.errs, err)...)
@@ -154,28 +161,28 @@ func (s *vcjobSync) run(ctx context.Context) error {
 }
 
 // close ends the memory of a Job that is over, as soon as the cache knows so.
-func (s *vcjobSync) close() {
+func (s *jobSync) close() {
 	s.state.setOver(s.job.ResourceVersion) // before the cache is asked: who fills it drops the memory from now on
 	if cached, err := s.c.cachedJob(s.key); err != nil || cached == nil || cached.UID != s.job.UID || vcjob.IsFinal(cached.Status.State.Phase) {
-		s.c.states.drop(s.job.UID)
+		s.c.states.Delete(s.job.UID)
 	}
 }
 
 // wake asks for the next look after d at the latest; 0 asks for nothing.
-func (s *vcjobSync) wake(d time.Duration) {
+func (s *jobSync) wake(d time.Duration) {
 	if d > 0 && (s.wakeIn == 0 || d < s.wakeIn) {
 		s.wakeIn = d
 	}
 }
 
-func (s *vcjobSync) arm() {
+func (s *jobSync) arm() {
 	if s.wakeIn > 0 {
 		s.c.queue.AddAfter(s.key, s.wakeIn)
 	}
 }
 
 // catchUp finds out what has become of writes whose answers were lost.
-func (s *vcjobSync) catchUp(ctx context.Context) error {
+func (s *jobSync) catchUp(ctx context.Context) error {
 	if s.state.unsure {
 		live, err := s.c.api.Job(ctx, s.job.Namespace, s.job.Name)
 		switch {
@@ -204,12 +211,13 @@ func (s *vcjobSync) catchUp(ctx context.Context) error {
 }
 
 // adopt takes over a version of the Job that is newer than the cache.
-func (s *vcjobSync) adopt(j *batch.Job) {
-	s.job, s.state.stored = j, j
+func (s *jobSync) adopt(j *batch.Job) {
+	s.job = j
+	s.state.job.RecordRead(j)
 }
 
 // found notes a pod that has a name which one of ours is to have.
-func (s *vcjobSync) found(p *corev1.Pod) {
+func (s *jobSync) found(p *corev1.Pod) {
 	if metav1.IsControlledBy(p, s.job) {
 		s.state.made[p.UID] = p
 	} else {
@@ -218,7 +226,7 @@ func (s *vcjobSync) found(p *corev1.Pod) {
 }
 
 // isFree reports whether the pod that had a name at that version is gone, as far as the cache knows.
-func (s *vcjobSync) isFree(name, version string) bool {
+func (s *jobSync) isFree(name, version string) bool {
 	seen := informers.SeenVersion(s.c.pods, s.job.Namespace)
 	if _, exists, err := s.c.pods.GetByKey(s.job.Namespace + "/" + name); err != nil || exists {
 		return false
@@ -228,7 +236,7 @@ func (s *vcjobSync) isFree(name, version string) bool {
 }
 
 // observe gathers what the next decision may look at.
-func (s *vcjobSync) observe() (vcjob.Observed, error) {
+func (s *jobSync) observe() (vcjob.Observed, error) {
 	c, now := s.c, s.c.clock.Now()
 	pods, err := s.pods(now)
 	if err != nil {
@@ -254,7 +262,6 @@ func (s *vcjobSync) observe() (vcjob.Observed, error) {
 		if exists {
 			q := found.(*scheduling.Queue)
 			o.Forward, o.QueueClosed = len(q.Spec.ExtendClusters) > 0, !queue.TakesJobs(q)
-			o.QueueFree = c.cfg.Options.Own && !gang.IsLimited(name, c.findQueue)
 		}
 	}
 	s.state.mu.Lock()
@@ -264,7 +271,7 @@ func (s *vcjobSync) observe() (vcjob.Observed, error) {
 }
 
 // pods returns the Job's pods as the cache and our own writes have them.
-func (s *vcjobSync) pods(now time.Time) ([]*corev1.Pod, error) {
+func (s *jobSync) pods(now time.Time) ([]*corev1.Pod, error) {
 	seen := informers.SeenVersion(s.c.pods, s.job.Namespace) // what comes between this and the next line is not taken for gone
 	pods, err := s.c.podsOf(s.job)
 	if err != nil {
@@ -303,7 +310,7 @@ func (s *vcjobSync) pods(now time.Time) ([]*corev1.Pod, error) {
 
 // noteGone notes those pods that others have deleted since the last look. It compares what the same cache had and has, so that no pod is made
 // anew before it is known that the old one is gone.
-func (s *vcjobSync) noteGone(pods []*corev1.Pod, now time.Time) {
+func (s *jobSync) noteGone(pods []*corev1.Pod, now time.Time) {
 	known := s.state.known
 	for _, p := range pods {
 		known[p.UID] = p
@@ -328,7 +335,7 @@ func (s *vcjobSync) noteGone(pods []*corev1.Pod, now time.Time) {
 }
 
 // group returns the PodGroup as the cache and our own writes have it; nil: there is none.
-func (s *vcjobSync) group() *scheduling.PodGroup {
+func (s *jobSync) group() *scheduling.PodGroup {
 	seen := informers.SeenVersion(s.c.groups, s.job.Namespace)
 	var cached *scheduling.PodGroup
 	for _, name := range []string{vcjob.GroupName(s.job), s.job.Name} { // the second is how old versions of Volcano call it
@@ -341,63 +348,44 @@ func (s *vcjobSync) group() *scheduling.PodGroup {
 	if cached != nil && cached.UID == s.state.groupGone {
 		cached = nil
 	}
-	own := s.state.group
-	switch {
-	case own == nil:
-		return cached
-	case cached != nil && reconcile.IsAsNew(cached, own):
-		s.state.group = nil
-		return cached
-	case cached == nil && informers.IsKnown(own, seen):
-		s.state.group = nil // gone already
-		return nil
-	}
-	return own
+	return newest(&s.state.group, cached, seen)
 }
 
 // native returns the PodGroup of Kubernetes for this round, as the cache and our own writes have it; nil: there is none.
-func (s *vcjobSync) native() *schedulingv1beta1.PodGroup {
+func (s *jobSync) native() *schedulingv1beta1.PodGroup {
 	if s.c.natives == nil {
 		return nil
 	}
 	seen := informers.SeenVersion(s.c.natives, s.job.Namespace)
-	name, own := vcjob.NativeName(s.job), s.state.native
-	if own != nil && own.Name != name {
-		own, s.state.native = nil, nil
+	name := vcjob.NativeName(s.job)
+	if own := s.state.native.Newest(nil); own != nil && own.Name != name {
+		s.state.native.Reset()
 	}
 	var cached *schedulingv1beta1.PodGroup
 	if o, exists, err := s.c.natives.GetByKey(s.job.Namespace + "/" + name); err == nil && exists {
 		cached = o.(*schedulingv1beta1.PodGroup)
 	}
-	switch {
-	case own == nil:
-		return cached
-	case cached != nil && reconcile.IsAsNew(cached, own):
-		s.state.native = nil
-		return cached
-	case cached == nil && informers.IsKnown(own, seen):
-		s.state.native = nil // gone already
-		return nil
-	}
-	return own
+	return newest(&s.state.native, cached, seen)
 }
 
-// findQueue returns what counts of a queue in the cache.
-func (c *VCJobController) findQueue(name string) (gang.Queue, bool) {
-	o, exists, err := c.queues.GetByKey(name)
-	if err != nil || !exists {
-		return gang.Queue{}, false
+// newest is Overlay.Newest for an object that may have been deleted: the cache has passed the version seen, yet does not hold it.
+func newest[T reconcile.Object](overlay *reconcile.Overlay[T], cached T, seen string) T {
+	var none T
+	object := overlay.Newest(cached)
+	if cached == none && object != none && informers.IsKnown(object, seen) {
+		overlay.Reset()
+		return none
 	}
-	return queue.ForAdmission(o.(*scheduling.Queue)), true
+	return object
 }
 
 // wantedFor names what claims and objects depend on.
-func (s *vcjobSync) wantedFor() string {
+func (s *jobSync) wantedFor() string {
 	return strconv.FormatInt(s.job.Generation, 10)
 }
 
 // priorities returns the values of the priority classes that the Job's templates name.
-func (s *vcjobSync) priorities() map[string]int32 {
+func (s *jobSync) priorities() map[string]int32 {
 	var values map[string]int32
 	for i := range s.job.Spec.Tasks {
 		name := s.job.Spec.Tasks[i].Template.Spec.PriorityClassName
@@ -414,14 +402,14 @@ func (s *vcjobSync) priorities() map[string]int32 {
 	return values
 }
 
-func (s *vcjobSync) fail(err error) {
+func (s *jobSync) fail(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.errs = append(s.errs, err)
 }
 
 // tellDelayed tells of actions that wait, each once.
-func (s *vcjobSync) tellDelayed(delayed []vcjob.Delayed) {
+func (s *jobSync) tellDelayed(delayed []vcjob.Delayed) {
 	for _, d := range delayed {
 		id := fmt.Sprintf("%s/%s/%s/%d", d.Event, d.Action, d.About, d.Due.Unix())
 		if !s.state.told[id] {

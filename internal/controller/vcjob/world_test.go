@@ -42,9 +42,9 @@ type vcWorld struct {
 	t       *testing.T
 	cluster *simulate.Volcano
 	clock   *clocktesting.FakeClock
-	cfg     VCJobConfig
+	cfg     Config
 
-	c          *VCJobController
+	c          *Controller
 	queues     map[string]*reconciletest.ManualQueue
 	seen       int64 // messages of other kinds than pods
 	seenPods   int64
@@ -52,14 +52,13 @@ type vcWorld struct {
 	syncs      int
 	crashes    int
 	keys       int // pairs that were made
-	others     int // syncs that are always under way
 	lastErrors []error
 	told       strings.Builder
 	version    int64
 	shown      int
 }
 
-func newVCWorld(t *testing.T, cfg VCJobConfig) *vcWorld {
+func newVCWorld(t *testing.T, cfg Config) *vcWorld {
 	t.Helper()
 	w := &vcWorld{t: t, cluster: simulate.NewVolcano(reconciletest.Start), clock: clocktesting.NewFakeClock(reconciletest.Start), cfg: cfg}
 	simulate.Add(w.cluster, &scheduling.Queue{ObjectMeta: metav1.ObjectMeta{Name: "default"}})
@@ -69,19 +68,17 @@ func newVCWorld(t *testing.T, cfg VCJobConfig) *vcWorld {
 
 // start begins a controller that knows nothing yet, as after a restart of its process, and lets it list the cluster.
 func (w *vcWorld) start() {
-	w.c = newVCJobController(w.cfg, simulatedVCAPI{w.cluster}, w, w.clock, slog.New(slog.DiscardHandler))
-	w.c.gate = reconcile.NewSemaphore(1)
-	for range w.others {
-		w.c.rush.Enter()
-	}
+	w.c = newController(w.cfg, simulatedVCAPI{w.cluster}, w, w.clock, slog.New(slog.DiscardHandler))
+	w.c.slots = reconcile.NewSlots(1)
 	w.c.makeKeys = func() (plugin.Keys, error) {
 		w.keys++
 		return plugin.Keys{Private: fmt.Appendf(nil, "private %d", w.keys), Public: fmt.Appendf(nil, "public %d", w.keys)}, nil
 	}
 	w.queues = map[string]*reconciletest.ManualQueue{}
-	for name, q := range map[string]*reconcile.KeyQueue{"job": &w.c.queue, "expired": &w.c.expired} {
+	for name, q := range map[string]*reconcile.Queue{"job": &w.c.queue, "expired": &w.c.ttl.Queue} {
 		h := &reconciletest.ManualQueue{Clock: w.clock, Due: map[string]time.Time{}, Tries: map[string]int{}}
 		w.queues[name] = h
+		(*q).ShutDown()
 		*q = h
 	}
 	w.c.jobs = cache.NewIndexer(cache.MetaNamespaceKeyFunc, cache.Indexers{})
@@ -196,7 +193,7 @@ func (w *vcWorld) work(n int) (worked bool) {
 }
 
 func (w *vcWorld) handle(name, key string) {
-	sync := map[string]func(context.Context, string) error{"job": w.c.syncJob, "expired": w.c.syncExpired}[name]
+	sync := map[string]func(context.Context, string) error{"job": w.c.syncJob, "expired": w.c.ttl.Sync}[name]
 	defer func() {
 		if r := recover(); r != nil {
 			if _, ok := r.(simulate.Crash); !ok {
@@ -546,7 +543,7 @@ func (w *vcWorld) end() {
 	}
 }
 
-// simulatedVCAPI is a vcjobAPI on a simulated cluster.
+// simulatedVCAPI is a apiServer on a simulated cluster.
 type simulatedVCAPI struct{ v *simulate.Volcano }
 
 func (a simulatedVCAPI) Job(_ context.Context, namespace, name string) (*batch.Job, error) {
@@ -559,8 +556,8 @@ func as[T any](o any, err error) (T, error) {
 	return t, err
 }
 
-func (a simulatedVCAPI) StoreStatus(_ context.Context, j *batch.Job) (string, error) {
-	return a.v.PutJobStatus(j)
+func (a simulatedVCAPI) StoreStatus(_ context.Context, j *batch.Job, status *batch.JobStatus) (string, error) {
+	return a.v.PutJobStatus(&batch.Job{ObjectMeta: j.ObjectMeta, Spec: j.Spec, Status: *status})
 }
 
 func (a simulatedVCAPI) NameClaims(_ context.Context, j *batch.Job) (*batch.Job, error) {
@@ -606,7 +603,7 @@ func (a simulatedVCAPI) CreateGroup(_ context.Context, g *scheduling.PodGroup) (
 	return as[*scheduling.PodGroup](o, err)
 }
 
-func (a simulatedVCAPI) UpdateGroup(_ context.Context, g *scheduling.PodGroup) (*scheduling.PodGroup, error) {
+func (a simulatedVCAPI) UpdateGroup(_ context.Context, before, g *scheduling.PodGroup) (*scheduling.PodGroup, error) {
 	o, err := a.v.PutObject(g)
 	return as[*scheduling.PodGroup](o, err)
 }

@@ -31,8 +31,10 @@ func Decide(o Observed) Plan {
 	}
 	d.read()
 	switch d.phase {
-	case "", flow.Pending:
-		d.next(flow.Pending)
+	case "":
+		d.next(flow.Pending) // written on its own, so that watchers see it
+		d.broken()
+	case flow.Pending:
 		switch {
 		case d.broken():
 		case d.anyFailed():
@@ -52,14 +54,12 @@ func Decide(o Observed) Plan {
 		d.tidy()
 	case flow.Failed, flow.Terminating:
 	}
-	// Differs: Volcano leaves the status of a flow that has failed as it is, though some of its Jobs go on.
-	if o.Flow.Status.State.Phase != flow.Succeed {
-		d.status()
+	if (d.phase == flow.Pending || d.phase == flow.Running) && !d.isBroken && !d.anyFailed() {
+		d.make()
 	}
-	if d.phase == flow.Pending || d.phase == flow.Running {
-		if !d.isBroken {
-			d.make()
-		}
+	// Differs: Volcano stops updating the status of a failed flow, although some of its Jobs may still run.
+	if o.Flow.Status.State.Phase != flow.Succeed && !d.awaitsFirstTemplate() {
+		d.status()
 	}
 	d.plan.Entries = make([]Entry, len(d.entries))
 	for i, e := range d.entries {
@@ -164,6 +164,14 @@ func (d *decision) anyFailed() bool { return d.any(batch.Failed, batch.Terminate
 
 func (d *decision) allCompleted() bool {
 	return len(d.entries) > 0 && !slices.ContainsFunc(d.entries, func(e *entry) bool { return e.Phase != batch.Completed })
+}
+
+// awaitsFirstTemplate reports whether a new flow cannot create any Job because a JobTemplate is missing. Volcano writes no status then,
+// and clients rely on updating such a flow without a conflict.
+func (d *decision) awaitsFirstTemplate() bool {
+	return d.f.Status.State.Phase == "" && len(d.plan.Create) == 0 &&
+		!slices.ContainsFunc(d.entries, func(e *entry) bool { return e.Made }) &&
+		slices.ContainsFunc(d.entries, func(e *entry) bool { return d.o.Templates[e.Name] == nil })
 }
 
 // tidy deletes the Jobs of a flow that is known to have succeeded, if that is wanted.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/apis/volcano/flow"
+	"github.com/drover-dev/drover/internal/core/vcjob"
 )
 
 var t0 = time.Date(2026, 3, 2, 10, 0, 0, 0, time.UTC)
@@ -447,7 +448,7 @@ func TestValidate(t *testing.T) {
 		"no entries and the same twice are": {newFlow(flow.Flow{Name: "a"}, flow.Flow{Name: "a"}), nil},
 		"targets must exist": {
 			newFlow(flow.Flow{Name: "a"}, after("b", "a", "x")),
-			[]string{`spec.flows[1].dependsOn.targets[1]: vertex is not defined: the flow has no entry "x"`},
+			[]string{`jobflow Flow is not DAG: spec.flows[1].dependsOn.targets[1]: vertex is not defined: the flow has no entry "x"`},
 		},
 		"a cycle is named": {
 			newFlow(after("a", "c"), after("b", "a"), after("c", "b")),
@@ -498,5 +499,21 @@ func TestTemplateStatusListsItsJobs(t *testing.T) {
 	template.Status = *got
 	if again := TemplateStatus(template, []*batch.Job{jobIn(newFlow(), "a", ""), jobIn(newFlow(), "b", "")}); again != nil {
 		t.Errorf("it is to be written again: %v", again)
+	}
+}
+
+func TestANewFlowWithoutTemplatesGetsAnEventAndNoStatus(t *testing.T) {
+	p := Decide(Observed{Flow: newFlow(flow.Flow{Name: "a"}, after("b", "a"))})
+	if p.Status != nil || len(p.Events) != 1 || p.Events[0].Reason != ReasonTemplateNotFound {
+		t.Errorf("status %+v, events %v", p.Status, p.Events)
+	}
+}
+
+func TestJobsInheritOptInsFromTheirTemplate(t *testing.T) {
+	all := templates("a")
+	all["a"].Annotations = map[string]string{vcjob.RespectMinimumKey: "true", "other": "x"}
+	got := Decide(Observed{Flow: newFlow(flow.Flow{Name: "a"}), Templates: all}).Create[0].Annotations
+	if got[vcjob.RespectMinimumKey] != "true" || got["other"] != "" {
+		t.Errorf("annotations %v", got)
 	}
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/apis/volcano/flow"
+	"github.com/drover-dev/drover/internal/core/vcjob"
 )
 
 // jobFor returns the Job of an entry.
@@ -33,6 +34,11 @@ func jobFor(f *flow.JobFlow, entry *flow.Flow, template *flow.JobTemplate) (*bat
 	for key, value := range origin {
 		if len(validation.IsValidLabelValue(value)) == 0 {
 			labels[key] = value
+		}
+	}
+	for _, key := range vcjob.OptInKeys() {
+		if value, set := template.Annotations[key]; set {
+			origin[key] = value
 		}
 	}
 	return &batch.Job{

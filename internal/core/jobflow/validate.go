@@ -111,7 +111,7 @@ func structure(spec *flow.JobFlowSpec) []string {
 		}
 		for k, target := range on.Targets {
 			if _, there := after[target]; !there {
-				problems = append(problems, fmt.Sprintf("spec.flows[%d].dependsOn.targets[%d]: vertex is not defined: the flow has no entry %q", i, k, target))
+				problems = append(problems, fmt.Sprintf("jobflow Flow is not DAG: spec.flows[%d].dependsOn.targets[%d]: vertex is not defined: the flow has no entry %q", i, k, target))
 			}
 		}
 	}

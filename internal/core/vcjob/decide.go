@@ -56,32 +56,24 @@ func Decide(o Observed) Plan {
 		return Plan{Because: t.plan.Because}
 	}
 	if t.phase() == "" {
-		if t.begin(); t.plan.Now {
-			return t.finish()
-		}
+		t.begin()
+		return t.finish()
 	}
 	handle := handlers[t.phase()]
 	if handle == nil {
 		handle = pending
 	}
 	t.recount()
-	if t.obeyCommand(handle) || GoesOn(t.phase()) && t.applyPolicies(handle) {
+	if t.obeyCommand(handle) || t.phase() == batch.Pending && t.startRunning() || GoesOn(t.phase()) && t.applyPolicies(handle) {
 		return t.finish()
 	}
 	handle(t, order{})
 	return t.finish()
 }
 
-// begin makes a new Job Pending, from its creation on. The write of that may wait for more to tell, as the same follows from no status
-// at all; but what is found again by the status is stored before it is made.
-//
-// Differs: Volcano writes it first of all.
+// begin writes the first status, on its own, so that watchers see Pending before any other phase.
 func (t *turn) begin() {
-	since := t.o.Now
-	if made := t.job.CreationTimestamp.Time; !made.IsZero() && made.Before(since) {
-		since = made
-	}
-	t.enter(batch.Pending, since)
+	t.to(batch.Pending, "", "")
 	if plugins, err := t.plugins(); err == nil {
 		t.track(plugins)
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/apis/volcano/bus"
 	"github.com/drover-dev/drover/internal/apis/volcano/scheduling"
+	"github.com/drover-dev/drover/internal/core/gang"
 )
 
 var testNow = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
@@ -156,7 +157,7 @@ func line(p Plan) string {
 	return string(b)
 }
 
-// TestActionsInEveryPhase is the table of section 2.2: for each phase what each action does. The Job has the pods t-0 running,
+// TestActionsInEveryPhase shows for each phase what each action does. The Job has the pods t-0 running,
 // t-1 failed and t-2 succeeded, of the present version and without policies; the action comes by a Command.
 func TestActionsInEveryPhase(t *testing.T) {
 	all := []batch.Action{"RestartJob", "RestartTask", "RestartPod", "RestartPartition", "AbortJob", "CompleteJob", "TerminateJob", "ResumeJob", "SyncJob", "EnqueueJob", "", "Nonsense"}
@@ -211,10 +212,10 @@ func TestWhatIsDoneInEachPhaseWithoutOrders(t *testing.T) {
 		s    *scene
 		want string
 	}{
-		"a new Job gets its PodGroup at once":       {newScene("", task("t", 1)), "group"},
+		"a new Job becomes Pending first":           {newScene("", task("t", 1)), "Pending v1 r0"},
 		"what goes with a new Job is noted first":   {newScene("", task("t", 1), plugins("svc")), "Pending v1 r0"},
-		"a new Job obeys a Command":                 {newScene("", task("t", 1)).with(command("AbortJob")), "Aborting v2 r0"},
-		"a new Job whose pods run is Running":       {newScene("", task("t", 1)).pod("t", 0, "Running"), "Running v1 r0"},
+		"even with a Command":                       {newScene("", task("t", 1)).with(command("AbortJob")), "Pending v1 r0"},
+		"even with running pods":                    {newScene("", task("t", 1)).pod("t", 0, "Running"), "Pending v1 r0"},
 		"an unknown phase is Pending":               {newScene("Nonsense", task("t", 1)).with(func(o *Observed) { o.Group = nil }), "group"},
 		"a Job that is being deleted is left alone": {newScene(batch.Running, task("t", 1)).with(func(o *Observed) { o.Job.DeletionTimestamp = &metav1.Time{Time: testNow} }), ""},
 		"claims and objects come before the PodGroup": {newScene(batch.Pending, task("t", 1), plugins("svc")).with(func(o *Observed) {
@@ -234,7 +235,7 @@ func TestWhatIsDoneInEachPhaseWithoutOrders(t *testing.T) {
 		"a marked pod goes":                                 {newScene(batch.Running, elastic...).pod("t", 0, "Running", marked("")).pod("t", 1, "Running").pod("t", 2, "Running"), "delete:j-t-0"},
 		"ended pods are not made again":                     {newScene(batch.Running, elastic...).pod("t", 0, "Failed").pod("t", 1, "Succeeded").pod("t", 2, "Running"), ""},
 		"Pending becomes Running with enough pods":          {newScene(batch.Pending, elastic...).pod("t", 0, "Running").pod("t", 1, "Pending").pod("t", 2, "Pending"), "Running v1 r0"},
-		"Pending becomes Completed when all have ended":     {newScene(batch.Pending, elastic...).pod("t", 0, "Succeeded").pod("t", 1, "Succeeded").pod("t", 2, "Succeeded"), "Completed v1 r0"},
+		"Running is not skipped for short pods":             {newScene(batch.Pending, elastic...).pod("t", 0, "Succeeded").pod("t", 1, "Succeeded").pod("t", 2, "Succeeded"), "Running v1 r0"},
 		"Running becomes Pending with too few pods":         {newScene(batch.Running, task("t", 2)).pod("t", 0, "Running").pod("t", 1, "Pending"), "Pending v1 r0"},
 		"objects of plugins go before a Job ends by itself": {newScene(batch.Running, task("t", 1), plugins("svc")).with(func(o *Observed) { o.Job.Status.ControlledResources = map[string]string{"plugin-svc": "svc"} }).pod("t", 0, "Succeeded"), "dropObjects"},
 		"and then it ends": {newScene(batch.Running, task("t", 1), plugins("svc")).with(func(o *Observed) {
@@ -522,25 +523,6 @@ func TestConditionsKeepEachPhaseOnceTheLatestLast(t *testing.T) {
 	}
 }
 
-func TestANewJobIsPendingSinceItsCreation(t *testing.T) {
-	s := newScene("", task("t", 1)).with(func(o *Observed) { o.Job.Status = batch.JobStatus{} })
-	made, now := metav1.NewTime(testNow.Add(-time.Hour)), metav1.NewTime(testNow)
-	s.o.Job.CreationTimestamp = made
-	p := Decide(s.o)
-	if p.Status == nil || p.Now || p.Group == nil || p.Status.State.Phase != batch.Pending || p.Status.State.LastTransitionTime != made {
-		t.Errorf("plan %+v, want a PodGroup, and Pending since the creation, which may wait to be stored", p)
-	}
-
-	p = Decide(s.pod("t", 0, "Succeeded").o) // what was to be stored later never was
-	want := []batch.JobCondition{{Status: batch.Pending, LastTransitionTime: &made}, {Status: batch.Running, LastTransitionTime: &now}, {Status: batch.Completed, LastTransitionTime: &now}}
-	if p.Status == nil || !p.Now {
-		t.Fatalf("plan %+v, want a status that is stored now", p)
-	}
-	if diff := cmp.Diff(want, p.Status.Conditions); diff != "" {
-		t.Errorf("conditions (-want +got):\n%s", diff)
-	}
-}
-
 func TestANumberOfItsOwnDoesNotMoveTheTimeOfThePhase(t *testing.T) {
 	s := newScene(batch.Running, task("t", 2, atLeast(1))).pod("t", 0, "Running").pod("t", 1, "Succeeded")
 	p := Decide(s.o)
@@ -551,12 +533,51 @@ func TestANumberOfItsOwnDoesNotMoveTheTimeOfThePhase(t *testing.T) {
 
 func TestExpiry(t *testing.T) {
 	for phase, limited := range map[batch.JobPhase]bool{
-		batch.Completed: true, batch.Failed: true, batch.Terminated: true, batch.Aborted: true, batch.Running: false, batch.Aborting: false,
+		batch.Completed: true, batch.Failed: true, batch.Terminated: true, batch.Aborted: false, batch.Running: false, batch.Aborting: false,
 	} {
 		s := newScene(phase, task("t", 1), spec(func(s *batch.JobSpec) { s.TTLSecondsAfterFinished = ptr.To[int32](60) }))
 		at, got := Expiry(s.o.Job)
 		if got != limited || limited && !at.Equal(testNow) {
 			t.Errorf("%s expires: %t at %v, want %t at %v", phase, got, at, limited, testNow)
 		}
+	}
+}
+
+func TestUnadmittedPodGroupsExplainTheWait(t *testing.T) {
+	waiting := func(reason string) func(*Observed) {
+		return func(o *Observed) {
+			o.Group.CreationTimestamp, o.Group.Status.Phase = metav1.NewTime(testNow), scheduling.GroupPending
+			if reason != "" {
+				o.Group.Status.Conditions = []scheduling.PodGroupCondition{{Type: scheduling.GroupUnschedulable, Status: corev1.ConditionTrue, Reason: reason}}
+			}
+		}
+	}
+	for name, tc := range map[string]struct {
+		s    *scene
+		want string
+	}{
+		"a new PodGroup is not reported": {newScene(batch.Pending, task("t", 1)).with(waiting("")), ""},
+		"an ignored PodGroup is":         {newScene(batch.Pending, task("t", 1)).with(waiting("")).with(func(o *Observed) { o.Now = o.Now.Add(admissionGrace) }), "PodGroupPending"},
+		"a quota":                        {newScene(batch.Pending, task("t", 1)).with(waiting(gang.ReasonQuotaExceeded)), "QuotaExceeded"},
+		"a preempted Job leaves Running": {newScene(batch.Running, task("t", 1)).with(waiting(gang.ReasonPreempted)).pod("t", 0, "Running"), "Preempted"},
+		"and stays Pending":              {newScene(batch.Pending, task("t", 1)).with(waiting(gang.ReasonPreempted)).pod("t", 0, "Running"), "Preempted"},
+	} {
+		if got := Decide(tc.s.o).Status.State; got.Phase != batch.Pending || got.Reason != tc.want {
+			t.Errorf("%s: state %+v, want Pending with reason %q", name, got, tc.want)
+		}
+	}
+}
+
+func TestAMillionReplicasHaveBoundedCost(t *testing.T) {
+	elastic := newScene(batch.Pending, task("t", MaxPods, atLeast(1))).pod("t", 0, "Pending").with(func(o *Observed) { o.Options.MaxPendingPods = 3 })
+	if p := Decide(elastic.o); line(p) != "create:j-t-1 create:j-t-2" || p.Status.State.Reason != reasonPendingLimit {
+		t.Errorf("%d creations, state %+v; want 2 and the limit", len(p.Create), p.Status.State)
+	}
+	whole := newScene(batch.Pending, task("t", 5)).with(func(o *Observed) { o.Options.MaxPendingPods = 3 })
+	if n := len(Decide(whole.o).Create); n != 5 {
+		t.Errorf("the limit splits a gang of 5: %d creations", n)
+	}
+	if p := Decide(newScene(batch.Pending, task("t", MaxPods), plugins("svc")).o); line(p) != "" || p.Status.State.Reason != ReasonPluginError {
+		t.Errorf("state %+v, want the host list rejected", p.Status.State)
 	}
 }

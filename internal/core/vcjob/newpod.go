@@ -67,6 +67,10 @@ func (b *Builder) describe(p *corev1.Pod, task *batch.TaskSpec, c Creation) {
 	if p.Annotations == nil {
 		p.Annotations = map[string]string{}
 	}
+	// A template that was copied from a pod may carry the marks for deletion, and every new pod would then be deleted at once.
+	for _, key := range [...]string{batch.OutOfSyncKey, RestartKey, EvictedKey} {
+		delete(p.Annotations, key)
+	}
 	both := map[string]string{
 		batch.IndexKey: strconv.Itoa(c.Index), batch.TaskKey: task.Name, batch.JobNameKey: b.job.Name, batch.QueueKey: b.job.Spec.Queue,
 	}

@@ -59,6 +59,8 @@ type Options struct {
 	Native bool
 	// MaxPerStep bounds how many pods one plan makes.
 	MaxPerStep int
+	// MaxPendingPods limits the pending pods of one Job, but never below its minAvailable; 0 means no limit.
+	MaxPendingPods int
 }
 
 // DefaultOptions returns what is good for every cluster with a scheduler of Volcano.
@@ -81,14 +83,14 @@ type Plan struct {
 	Status *batch.JobStatus
 	// Now says that Status must be stored before what follows is done; otherwise it may wait a little for more to change.
 	Now bool
+	// AllStarted means that Status is the first to show every pod as started, so it must not be delayed.
+	AllStarted bool
 	// Commands are done with and are to be deleted.
 	Commands []*bus.Command
 	// Delete are pods to be marked, where they are not, and deleted.
 	Delete []Deletion
 	// DropGroup is a PodGroup to be deleted.
 	DropGroup *scheduling.PodGroup
-	// DropLater says that nobody waits for DropGroup to be gone.
-	DropLater bool
 	// DropObjects has the objects of the plugins deleted, as Objects names them.
 	DropObjects bool
 	// Prepare has claims and objects of plugins made, as Claims and Objects name them.
@@ -165,11 +167,19 @@ const (
 	ReasonPVCError        = "PVCError"
 	ReasonPodGroupError   = "PodGroupError"
 	ReasonPodGroupPending = "PodGroupPending"
-	ReasonNotTogether     = "NotPlacedTogether" // not Volcano's
 	ReasonFailedCreate    = "FailedCreate"
 	ReasonFailedDelete    = "FailedDelete"
+)
 
-	reasonResumed = "Resumed" // in the status of a Job whose resumption was free
+// Reasons of events and of status.state that only Drover uses.
+const (
+	ReasonNotTogether       = "NotPlacedTogether"
+	ReasonBackOff           = "BackOff"
+	ReasonInvalidAnnotation = "InvalidAnnotation"
+	ReasonMinimumRespected  = "MinimumRespected"
+
+	reasonPendingLimit = "PendingPodLimit"
+	reasonResumed      = "Resumed" // in the status of a Job whose resumption was free
 )
 
 // Annotations of our own.

@@ -13,6 +13,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
+	"github.com/drover-dev/drover/internal/core/gang"
 )
 
 // pending waits until as many pods run, or have ended, as the Job needs.
@@ -26,23 +27,26 @@ func pending(t *turn, o order) bool {
 	if o.action != "" {
 		return t.interrupt(o)
 	}
-	if t.takeUpRestart() {
-		return true
+	if !t.takeUpRestart() && !t.startRunning() {
+		t.reconcile()
 	}
-	s := t.status
-	if there := s.Running + s.Succeeded + s.Failed; t.spec.MinAvailable <= there {
-		if v := t.verdict(); v.phase != "" && v.phase != batch.Pending {
-			if t.clearAway(v) {
-				t.to(batch.Running, "", "") // which lasts no time
-				t.to(v.phase, v.reason, "%s", v.message)
-			}
-			return true
-		}
-		t.to(batch.Running, "EnoughPods", "enough pods are there: %d, needed %d", there, t.spec.MinAvailable)
-		return true
-	}
-	t.reconcile()
 	return true
+}
+
+// startRunning moves a Pending Job to Running once enough pods have started, and reports whether it did. It precedes policies and the
+// final verdict, so that watchers see Running however briefly the pods ran.
+func (t *turn) startRunning() bool {
+	started := startedPods(t.status)
+	if started < t.spec.MinAvailable || t.isPreempted() {
+		return false
+	}
+	t.to(batch.Running, "EnoughPods", "%s started, minAvailable is %d", english.Plural(int(started), "pod", ""), t.spec.MinAvailable)
+	return true
+}
+
+// isPreempted reports whether the Job has lost its admission and still has work to do.
+func (t *turn) isPreempted() bool {
+	return t.o.Group != nil && gang.IsPreempted(t.o.Group) && t.status.Succeeded+t.status.Failed < total(t.spec)
 }
 
 // running watches over the pods until the Job has ended. Its actions are those of pending.
@@ -95,6 +99,8 @@ func (t *turn) verdict() verdict {
 			return verdict{}
 		}
 		return v
+	case t.isPreempted():
+		return verdict{batch.Pending, gang.ReasonPreempted, "the PodGroup was preempted"}
 	case s.Pending > all-t.spec.MinAvailable:
 		return verdict{batch.Pending, "", fmt.Sprintf("too many pods wait: %d of %d, needed %d", s.Pending, all, t.spec.MinAvailable)}
 	}
@@ -338,10 +344,11 @@ func (t *turn) restartRest(o order) bool {
 	return true
 }
 
-// deleteVictims has the pods deleted that are to go. It reports whether there are any that nobody has asked to go yet.
+// deleteVictims plans the deletion of unwanted pods. It reports whether the plan deletes any pod.
 func (t *turn) deleteVictims() bool {
+	planned := t.plan.Delete
 	t.eachPod(func(p *podView) {
-		if t.isVictim(p) && !p.going && !slices.ContainsFunc(t.plan.Delete, func(d Deletion) bool { return d.Pod.UID == p.pod.UID }) {
+		if t.isVictim(p) && !p.going && !slices.ContainsFunc(planned, func(d Deletion) bool { return d.Pod.UID == p.pod.UID }) {
 			t.plan.Delete = append(t.plan.Delete, Deletion{Pod: p.key(), Marked: p.marked})
 		}
 	})

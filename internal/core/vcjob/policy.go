@@ -39,7 +39,7 @@ func (t *turn) applyPolicies(handle handler) bool {
 	}
 	for _, h := range t.happenings() {
 		p, path := t.policyFor(&h)
-		if p == nil {
+		if p == nil || t.tolerateLoss(&h, p.Action) {
 			continue
 		}
 		if p.Timeout != nil && p.Timeout.Duration > 0 {

@@ -21,6 +21,13 @@ import (
 // queueCheck is how long a Job waits before it looks for its queue again.
 const queueCheck = 5 * time.Second
 
+// admissionGrace is how long a new PodGroup may go without a verdict before the Job's status says so. Every PodGroup passes through
+// that state, so reporting it at once would cost every Job a write.
+const admissionGrace = 10 * time.Second
+
+// maxCandidates limits how many missing pods of one task a decision considers.
+const maxCandidates = 10_000
+
 func (t *turn) plugins() ([]plugin.Named, error) { return plugin.Of(t.job) }
 
 // reconcile brings what belongs to the Job in line with its spec: first what pods need, then the PodGroup, then the pods.
@@ -34,6 +41,7 @@ func (t *turn) reconcile() {
 		t.because("what goes with the Job is noted before it is made")
 		return
 	}
+	t.warnOfInvalidAnnotations()
 	t.clearWait()
 	t.tellRefusal()
 	switch {
@@ -85,9 +93,22 @@ func (t *turn) reconcileGroup() bool {
 		t.waitsForGroup("QueueClosed", fmt.Sprintf("queue %q is closed; no pod is made until it is opened", t.spec.Queue))
 	case c != nil && c.Type != scheduling.GroupScheduled:
 		t.tellOfGroup(c)
-		t.waitsForGroup("PodGroupPending", c.Message)
+		reason := ReasonPodGroupPending
+		if c.Reason == gang.ReasonQuotaExceeded || c.Reason == gang.ReasonPreempted {
+			reason = c.Reason
+		}
+		if reason == gang.ReasonQuotaExceeded { // the event that a rejected pod would have caused
+			t.event(corev1.EventTypeWarning, ReasonFailedCreate, "Error creating pods: %s", c.Message)
+		}
+		t.waitsForGroup(reason, c.Message)
 	default:
-		t.waitsForGroup("PodGroupPending", "the PodGroup is not admitted to the queue yet")
+		const text = "the PodGroup is not admitted to the queue yet"
+		if left := g.CreationTimestamp.Add(admissionGrace).Sub(t.o.Now); left > 0 {
+			t.because(text)
+			t.wake(left)
+		} else {
+			t.waitsForGroup(ReasonPodGroupPending, text)
+		}
 	}
 	return false
 }
@@ -147,6 +168,7 @@ func (t *turn) createMissing() {
 		}
 		evicted[PodName(t.job.Name, g.Task, g.Index)] = g.At
 	}
+	allowed := t.creationAllowance()
 	var spare []Creation
 	for i := range t.tasks {
 		task := &t.tasks[i]
@@ -155,6 +177,9 @@ func (t *turn) createMissing() {
 		for index, p := range task.at {
 			if p != nil {
 				continue
+			}
+			if missing-busy > min(allowed, maxCandidates) {
+				break
 			}
 			missing++
 			c := Creation{Task: i, Index: index, Name: PodName(t.job.Name, task.spec.Name, index)}
@@ -186,10 +211,22 @@ func (t *turn) createMissing() {
 	}
 	t.plan.Create = append(t.plan.Create, spare...)
 	t.holdBack()
+	if len(t.plan.Create) > allowed {
+		t.plan.Create = t.plan.Create[:allowed]
+		t.waitsForGroup(reasonPendingLimit, fmt.Sprintf("a Job may have %d pending pods; more are created as these start", t.o.Options.MaxPendingPods))
+	}
 	t.placeTogether()
 	if limit := t.o.Options.MaxPerStep; limit > 0 && len(t.plan.Create) > limit {
 		t.plan.Create = t.plan.Create[:limit]
 	}
+}
+
+// creationAllowance returns how many pods may be created before the Job reaches Options.MaxPendingPods.
+func (t *turn) creationAllowance() int {
+	if t.o.Options.MaxPendingPods == 0 {
+		return MaxPods
+	}
+	return max(0, max(t.o.Options.MaxPendingPods, int(t.spec.MinAvailable))-int(t.status.Pending))
 }
 
 // notReady returns which task must be ready before pods of this one are made; "": none.

@@ -12,9 +12,9 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
+	"github.com/drover-dev/drover/internal/core/gang"
 	"github.com/drover-dev/drover/internal/core/podstate"
 	"github.com/drover-dev/drover/internal/core/vcjob/plugin"
 )
@@ -268,7 +268,8 @@ func (t *turn) succeeded(task string) int32 {
 
 // waitingReasons are the reasons of a phase that say what is waited for. They go when it is there.
 var waitingReasons = []string{
-	"PodGroupPending", "QueueNotFound", "QueueClosed", "QueueFull", "Unschedulable", "DependsOn", "NameTaken", "QuotaExceeded", ReasonFailedCreate, ReasonPluginError, ReasonPVCError, ReasonPodGroupError,
+	"PodGroupPending", "QueueNotFound", "QueueClosed", "QueueFull", "Unschedulable", "DependsOn", "NameTaken", reasonPendingLimit,
+	ReasonBackOff, gang.ReasonQuotaExceeded, gang.ReasonPreempted, ReasonFailedCreate, ReasonPluginError, ReasonPVCError, ReasonPodGroupError,
 }
 
 // waits says what a phase waits for.
@@ -288,6 +289,7 @@ func (t *turn) clearWait() {
 func (t *turn) finish() Plan {
 	if t.plan.Now || !equality.Semantic.DeepEqual(t.stored, t.status) {
 		t.plan.Status = t.status
+		t.plan.AllStarted = t.allStarted(t.status) && !t.allStarted(t.stored)
 	}
 	slices.SortStableFunc(t.plan.Delayed, func(a, b Delayed) int { return a.Due.Compare(b.Due) })
 	return t.plan
@@ -357,19 +359,7 @@ func (t *turn) wantsObjects() bool {
 	return err == nil && slices.ContainsFunc(plugins, func(p plugin.Named) bool { return len(p.Objects()) > 0 })
 }
 
-// Finished returns when j has ended, as far as its time to live is concerned, and whether it has.
-//
-// Differs: an Aborted Job has ended as well, until it is resumed; in Volcano it stays for ever.
-func Finished(j *batch.Job) (at time.Time, ended bool) {
-	s := &j.Status.State
-	return s.LastTransitionTime.Time, (IsFinal(s.Phase) || s.Phase == batch.Aborted) && !s.LastTransitionTime.IsZero()
-}
+// allStarted reports whether s counts every pod of the Job as running or finished.
+func (t *turn) allStarted(s *batch.JobStatus) bool { return startedPods(s) >= total(t.spec) }
 
-// Expiry returns when j is to be deleted, and whether it ever is.
-func Expiry(j *batch.Job) (at time.Time, limited bool) {
-	ended, ok := Finished(j)
-	if !ok || j.Spec.TTLSecondsAfterFinished == nil || j.DeletionTimestamp != nil {
-		return time.Time{}, false
-	}
-	return ended.Add(time.Duration(ptr.Deref(j.Spec.TTLSecondsAfterFinished, 0)) * time.Second), true
-}
+func startedPods(s *batch.JobStatus) int32 { return s.Running + s.Succeeded + s.Failed }

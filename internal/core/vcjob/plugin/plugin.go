@@ -94,6 +94,9 @@ func Of(j *batch.Job) ([]Named, error) {
 	if len(j.Spec.Plugins) == 0 {
 		return nil, nil
 	}
+	if err := checkHostList(j); err != nil {
+		return nil, err
+	}
 	var all []Named
 	found := 0
 	for _, e := range registry {
@@ -224,11 +227,27 @@ func hosts(j *batch.Job, t *batch.TaskSpec) []string {
 	if t.Template.Spec.Hostname != "" {
 		return []string{hostOf(j, t, 0)}
 	}
-	all := make([]string, t.Replicas)
+	all := make([]string, max(0, t.Replicas))
 	for i := range all {
 		all[i] = hostOf(j, t, i)
 	}
 	return all
+}
+
+// checkHostList fails, without building the list, if the host names of j cannot fit into the ConfigMap or Secret of a plugin.
+func checkHostList(j *batch.Job) error {
+	size := 0
+	for i := range j.Spec.Tasks {
+		if t := &j.Spec.Tasks[i]; t.Template.Spec.Hostname == "" {
+			size += int(t.Replicas) * len(hostOf(j, t, 0))
+		}
+	}
+	for _, name := range [...]string{"svc", "ssh"} {
+		if _, used := j.Spec.Plugins[name]; used && size > corev1.MaxSecretSize {
+			return fmt.Errorf("plugin %s: the host list exceeds the 1 MiB limit of a ConfigMap or Secret; lower spec.tasks[*].replicas", name)
+		}
+	}
+	return nil
 }
 
 // eachContainer calls f for every container of a pod, init containers included.

@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package vcjob
+
+import (
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/drover-dev/drover/internal/apis/volcano/batch"
+)
+
+// Annotations with which a Job opts in to behaviour that Volcano does not have. Their values are "true" and "false".
+const (
+	// TTLWhenAbortedKey applies ttlSecondsAfterFinished to the phase Aborted too.
+	TTLWhenAbortedKey = "drover.dev/ttl-when-aborted"
+	// RespectMinimumKey replaces a lost pod, instead of restarting or stopping the Job, while enough other pods are healthy.
+	RespectMinimumKey = "drover.dev/respect-minimum"
+)
+
+// OptInKeys returns the keys of the opt-in annotations.
+func OptInKeys() []string { return []string{RespectMinimumKey, TTLWhenAbortedKey} }
+
+func optedIn(j *batch.Job, key string) bool { return j.Annotations[key] == "true" }
+
+// warnOfInvalidAnnotations emits an event for each opt-in annotation whose value is ignored.
+func (t *turn) warnOfInvalidAnnotations() {
+	for _, key := range OptInKeys() {
+		if value, set := t.job.Annotations[key]; set && value != "true" && value != "false" {
+			t.event(corev1.EventTypeWarning, ReasonInvalidAnnotation, `annotation %s is ignored: %q must be "true" or "false"`, key, value)
+		}
+	}
+}

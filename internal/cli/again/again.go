@@ -5,8 +5,8 @@
 package again
 
 import (
+	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
@@ -15,9 +15,11 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/kubernetes"
 
+	"github.com/drover-dev/drover/internal/apis/volcano/batch"
+	"github.com/drover-dev/drover/internal/apis/volcano/flow"
 	"github.com/drover-dev/drover/internal/cli/command"
 	"github.com/drover-dev/drover/internal/cli/pick"
 	"github.com/drover-dev/drover/internal/cli/printer"
@@ -25,9 +27,6 @@ import (
 	"github.com/drover-dev/drover/internal/cli/workload"
 	"github.com/drover-dev/drover/internal/core/job"
 )
-
-// removeWithin is how long a Job that was made by half may take to be removed.
-const removeWithin = 10 * time.Second
 
 // maxNames is how many names are tried.
 const maxNames = 1000
@@ -93,12 +92,10 @@ func newCommand(o *Options, run func(context.Context, *Options) error, c cobra.C
 		if err != nil {
 			return &command.Error{Err: err, Code: command.ExitUsage}
 		}
-		if len(refs) != 1 {
-			return command.Usagef("%s takes one Job: NAME or job/NAME", cmd.Name())
+		if len(refs) != 1 || refs[0].Kind.Cron != nil {
+			return command.Usagef("%s takes one of NAME, job/NAME, vcjob/NAME or jobflow/NAME", cmd.Name())
 		}
-		if o.Ref = refs[0]; o.Ref.Kind.Qualified("") != workload.Lookup("job").Qualified("") {
-			return command.Usagef("%s takes a Job: NAME or job/NAME; %s is none", cmd.Name(), o.Ref)
-		}
+		o.Ref = refs[0]
 		o.Wait = o.Wait || o.Logs
 		return nil
 	}
@@ -127,34 +124,29 @@ func Run(ctx context.Context, o *Options) error {
 	if err != nil {
 		return err
 	}
-	old, err := client.BatchV1().Jobs(namespace).Get(ctx, o.Ref.Name, metav1.GetOptions{})
+	old, err := o.Ref.Kind.Open(client, namespace).Get(ctx, o.Ref.Name, metav1.GetOptions{})
 	if err != nil {
 		return pick.Explain(ctx, f, o.Ref, o.doing(), err)
 	}
-	r := &job.Remainder{Job: job.Rerun(old, ""), Text: "everything"}
-	if o.Failed {
-		if r, err = job.Retry(old, ""); err != nil {
-			return o.explain(namespace, err)
-		}
-	}
-	made, err := o.create(ctx, client, namespace, old.Name, r)
+	made, scope, err := o.repeat(ctx, client, old)
 	if err != nil {
-		return &command.Error{Doing: fmt.Sprintf("%s %s in namespace %q", o.doing(), o.Ref, namespace), Err: err}
+		return o.explain(err)
 	}
+	ref := workload.Ref{Kind: o.Ref.Kind, Name: made.GetName()}
 	if !o.Wait {
 		if structured != nil {
 			return structured.PrintObj(made, f.Streams.Out)
 		}
-		_, err := fmt.Fprintf(f.Streams.Out, "%s created: %s of %s\n", o.Ref.Kind.Qualified(made.Name), r.Text, old.Name)
+		_, err := fmt.Fprintf(f.Streams.Out, "%s created: %s of %s\n", ref, scope, o.Ref.Name)
 		return err
 	}
 	see := run.Options{Factory: f, Output: o.Output, Logs: o.Logs, Timeout: o.Timeout}
-	v, err := see.SeeThrough(ctx, client, namespace, made)
+	v, err := see.Await(ctx, client, namespace, ref, made)
 	if err != nil {
 		return err
 	}
-	if last, ok := v.Object.(*batchv1.Job); ok && structured != nil {
-		if err := structured.PrintObj(last, f.Streams.Out); err != nil {
+	if v.Object != nil && structured != nil {
+		if err := structured.PrintObj(v.Object, f.Streams.Out); err != nil {
 			return err
 		}
 	}
@@ -168,8 +160,8 @@ func (o *Options) doing() string {
 	return "rerunning"
 }
 
-func (o *Options) explain(namespace string, err error) error {
-	problem := &command.Error{Doing: fmt.Sprintf("%s %s in namespace %q", o.doing(), o.Ref, namespace), Err: err}
+func (o *Options) explain(err error) error {
+	problem := pick.Wrap(o.Factory, o.Ref, o.doing(), err)
 	switch {
 	case errors.Is(err, job.ErrGoesOn):
 		problem.Try = []string{o.Factory.Line("wait %s", o.Ref.Arg())}
@@ -179,56 +171,44 @@ func (o *Options) explain(namespace string, err error) error {
 	return problem
 }
 
-// create stores the new Job under a free name. One that begins with a part done is held back until its status says so; if that does not
-// work it is removed.
-func (o *Options) create(ctx context.Context, client kubernetes.Interface, namespace, old string, r *job.Remainder) (*batchv1.Job, error) {
-	jobs := client.BatchV1().Jobs(namespace)
-	what := "rerun"
-	if o.Failed {
-		what = "retry"
-	}
-	var made *batchv1.Job
-	for n := 1; ; n++ {
-		var err error
-		r.Job.Name = o.Name
-		if o.Name == "" {
-			r.Job.Name = job.NameAgain(old, what, n)
-		}
-		made, err = run.CreateJob(ctx, o.Factory, client, r.Job, metav1.CreateOptions{FieldManager: command.FieldManager})
-		if apierrors.IsAlreadyExists(err) && o.Name == "" && n < maxNames {
-			continue
-		}
-		if err != nil {
-			return nil, fmt.Errorf("creating job %q: %w", r.Job.Name, err)
-		}
-		break
-	}
-	if r.Done == nil {
-		return made, nil
-	}
-	started, err := o.begin(ctx, client, made, r.Done)
-	if err == nil {
-		return started, nil
-	}
-	err = fmt.Errorf("noting in job %q what is done already: %w", made.Name, err)
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), removeWithin)
-	defer cancel()
-	if removal := jobs.Delete(ctx, made.Name, metav1.DeleteOptions{Preconditions: metav1.NewUIDPreconditions(string(made.UID))}); removal != nil {
-		err = errors.Join(err, fmt.Errorf("removing it: %w", removal))
-	}
-	return nil, err
+// object is an API object of any kind.
+type object interface {
+	runtime.Object
+	metav1.Object
 }
 
-// begin says in the status of a suspended Job what is done already, and lets it start.
-func (o *Options) begin(ctx context.Context, client kubernetes.Interface, made *batchv1.Job, done *batchv1.JobStatus) (*batchv1.Job, error) {
-	jobs := client.BatchV1().Jobs(made.Namespace)
-	opts := metav1.PatchOptions{FieldManager: command.FieldManager}
-	status, err := json.Marshal(map[string]any{"status": map[string]any{"completedIndexes": done.CompletedIndexes, "succeeded": done.Succeeded}})
-	if err != nil {
-		return nil, err
+// scopeAll is the scope of a workload that repeats all the work.
+const scopeAll = "everything"
+
+// repeat creates the new workload. scope describes which part of old it runs.
+func (o *Options) repeat(ctx context.Context, client kubernetes.Interface, old runtime.Object) (created object, scope string, err error) {
+	if o.Failed && !o.Ref.Kind.Summarize(old).Outcome.Ended() {
+		return nil, "", job.ErrGoesOn
 	}
-	if _, err := jobs.Patch(ctx, made.Name, types.MergePatchType, status, opts, "status"); err != nil {
-		return nil, err
+	switch old := old.(type) {
+	case *batch.Job:
+		return o.repeatVolcanoJob(ctx, client, old)
+	case *flow.JobFlow:
+		return o.repeatFlow(ctx, client, old)
+	default:
+		return o.repeatJob(ctx, client, old.(*batchv1.Job))
 	}
-	return jobs.Patch(ctx, made.Name, types.MergePatchType, o.Ref.Kind.SuspendPatch(false), opts)
+}
+
+// createNamed names next and calls create. Without --name, it tries numbered names until one is free.
+func (o *Options) createNamed(next object, create func() error) error {
+	verb := "rerun"
+	if o.Failed {
+		verb = "retry"
+	}
+	for n := 1; ; n++ {
+		next.SetName(cmp.Or(o.Name, job.NameAgain(o.Ref.Name, verb, n)))
+		err := create()
+		if err == nil {
+			return nil
+		}
+		if !apierrors.IsAlreadyExists(err) || o.Name != "" || n == maxNames {
+			return fmt.Errorf("creating %s %q: %w", o.Ref.Kind.Name, next.GetName(), err)
+		}
+	}
 }

@@ -57,7 +57,7 @@ func TestCommands(t *testing.T) {
 		"a CronJob": {
 			again.NewRerun,
 			[]string{"cronjob/nightly"},
-			"", "Error: rerun takes a Job: NAME or job/NAME; cronjob.batch/nightly is none\n", command.ExitUsage, "",
+			"", "Error: rerun takes one of NAME, job/NAME, vcjob/NAME or jobflow/NAME\n", command.ExitUsage, "",
 		},
 		"no Job of that name": {
 			again.NewRerun,

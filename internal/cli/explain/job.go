@@ -17,7 +17,6 @@ import (
 	"k8s.io/apimachinery/pkg/util/duration"
 	"k8s.io/client-go/kubernetes"
 
-	"github.com/drover-dev/drover/internal/cli/printer"
 	"github.com/drover-dev/drover/internal/cli/workload"
 	"github.com/drover-dev/drover/internal/core/job"
 	"github.com/drover-dev/drover/internal/core/podstate"
@@ -59,11 +58,8 @@ func ObserveJob(ctx context.Context, client kubernetes.Interface, namespace, nam
 
 // JobText says where a Job is and why, and what follows. It asks the function that the controller asks.
 func JobText(v JobView) string {
-	var b strings.Builder
+	var b report
 	j := v.Job
-	line := func(what, format string, args ...any) {
-		fmt.Fprintf(&b, "  %-9s %s\n", what, printer.Escape(fmt.Sprintf(format, args...)))
-	}
 	sum := workload.SummarizeJob(j)
 	fmt.Fprintf(&b, "%s is %s", j.Name, sum.Status)
 	since, at := "begun", sum.Started
@@ -75,29 +71,27 @@ func JobText(v JobView) string {
 	}
 	b.WriteString("\n")
 	if why := whyJob(j, sum); why != "" {
-		line("because", "%s", why)
+		b.line("because", "%s", why)
 	}
-	line("done", "%s", sum.Done)
-	line("pods", "%s", jobPods(&j.Status))
-	line("failures", "%s", failures(v))
+	b.line("done", "%s", sum.Done)
+	b.line("pods", "%s", jobPods(&j.Status))
+	b.line("failures", "%s", failures(v))
 	if limit := j.Spec.ActiveDeadlineSeconds; limit != nil && j.Status.StartTime != nil && job.Finished(j) == nil {
 		at := j.Status.StartTime.Add(time.Duration(*limit) * time.Second)
-		line("deadline", "%s (in %s)", at.UTC().Format(time.RFC3339), duration.HumanDuration(max(0, at.Sub(v.Now))))
+		b.line("deadline", "%s (in %s)", at.UTC().Format(time.RFC3339), duration.HumanDuration(max(0, at.Sub(v.Now))))
 	}
 	if p := workload.LastFailed(slices.Concat(v.Pods, v.Gone)); p != nil {
-		line("failed", "pod %s: %s", p.Name, workload.PodFailure(p))
+		b.line("failed", "pod %s: %s", p.Name, workload.PodFailure(p))
 	}
 	if job.Finished(j) != nil {
 		return b.String()
 	}
 	for _, text := range waiting(v.Pods) {
-		line("waiting", "%s", text)
+		b.line("waiting", "%s", text)
 	}
-	if e := v.Told; e != nil {
-		line("warning", "%s, %s ago: %s", e.Reason, duration.HumanDuration(v.Now.Sub(workload.Seen(e))), e.Message)
-	}
+	b.warning(v.Told, v.Now)
 	for _, text := range next(v) {
-		line("now", "%s", text)
+		b.line("now", "%s", text)
 	}
 	return b.String()
 }

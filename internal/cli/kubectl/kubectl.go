@@ -113,7 +113,7 @@ func configFlags(f *command.Factory) *genericclioptions.ConfigFlags {
 	flags := genericclioptions.NewConfigFlags(true).WithDeprecatedPasswordFlag().
 		WithDiscoveryBurst(300).WithDiscoveryQPS(50).WithWarningPrinter(printer.RawStreams(f.Streams))
 	return flags.WithWrapConfigFn(func(c *rest.Config) *rest.Config {
-		chosen := target.Target{DataDir: f.Target.DataDir, Kubeconfig: *flags.KubeConfig, Context: *flags.Context}
+		chosen := target.Target{DataDir: f.Target.DataDir, Kubeconfig: *flags.KubeConfig, Context: *flags.Context, KubectlRules: f.Target.KubectlRules}
 		if !chosen.IsPlane() || *flags.APIServer != "" {
 			return c
 		}

@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes"
+	"k8s.io/utils/ptr"
 
 	"github.com/drover-dev/drover/internal/cli/feed"
 	"github.com/drover-dev/drover/internal/cli/pick"
@@ -34,6 +35,13 @@ func Follow(ctx context.Context, o *Options, object runtime.Object) (wait.Verdic
 	if err != nil {
 		return wait.Verdict{}, err
 	}
+	if o.Ref.Kind.Name == workload.JobFlow {
+		return followFlow(ctx, o, client, namespace, object)
+	}
+	return followJob(ctx, o, client, namespace, object, *newOutput(o.Factory, ptr.Deref(o.Prefix, o.Ref.Kind.ManyPods(object))))
+}
+
+func followJob(ctx context.Context, o *Options, client kubernetes.Interface, namespace string, object runtime.Object, out output) (wait.Verdict, error) {
 	f := &follower{
 		Options:   o,
 		object:    object,
@@ -41,7 +49,7 @@ func Follow(ctx context.Context, o *Options, object runtime.Object) (wait.Verdic
 		namespace: namespace,
 		selector:  o.Ref.Kind.PodSelector(object),
 		open:      o.opener(client),
-		out:       newOutput(o.Factory, o.Prefix != nil && *o.Prefix || o.Prefix == nil && o.Ref.Kind.ManyPods(object)),
+		out:       &out,
 		progress:  wait.NewProgress(o.Factory, []workload.Ref{o.Ref}),
 		lost:      wait.LostPrinter(o.Factory),
 		slots:     make(chan struct{}, mostFollowed),

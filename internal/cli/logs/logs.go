@@ -21,11 +21,13 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/kubernetes"
+	"k8s.io/utils/ptr"
 
 	"github.com/drover-dev/drover/internal/cli/command"
 	"github.com/drover-dev/drover/internal/cli/pick"
 	"github.com/drover-dev/drover/internal/cli/workload"
 	"github.com/drover-dev/drover/internal/core/indexset"
+	"github.com/drover-dev/drover/internal/node/retain"
 )
 
 // aheadOfReader is how many logs are opened before their turn to be printed.
@@ -110,7 +112,7 @@ func (o *Options) parse(args, indexes []string) error {
 	}
 	o.Ref = refs[0]
 	switch {
-	case o.Ref.Kind.PodSelector == nil:
+	case o.Ref.Kind.PodSelector == nil && o.Ref.Kind.Name != workload.JobFlow:
 		return command.Usagef("a %s has no pods of its own", o.Ref.Kind.Name)
 	case o.Since < 0:
 		return command.Usagef("--since %s: it cannot be negative", o.Since)
@@ -151,7 +153,12 @@ func Run(ctx context.Context, o *Options) error {
 		}
 		return err
 	}
-	if err := show(ctx, o, client, namespace, object); err != nil {
+	if o.Ref.Kind.Name == workload.JobFlow {
+		err = showFlow(ctx, o, client, namespace)
+	} else {
+		err = show(ctx, o, client, namespace, object)
+	}
+	if err != nil {
 		return pick.Wrap(o.Factory, o.Ref, "reading the logs of", err)
 	}
 	return nil
@@ -167,8 +174,27 @@ func (o *Options) opener(client kubernetes.Interface) Opener {
 	}
 }
 
-// show prints what there is now, one log after the other. Several are opened ahead, so that their requests overlap.
+// selection is the pods of a workload and those of their logs that the options select.
+type selection struct {
+	pods    []*corev1.Pod
+	sources []source
+	store   *retain.Store // holds the logs of deleted pods
+}
+
+// show prints the logs that exist now.
 func show(ctx context.Context, o *Options, client kubernetes.Interface, namespace string, object runtime.Object) error {
+	var selected selection
+	if err := selected.add(ctx, o, client, namespace, object); err != nil {
+		return err
+	}
+	if len(selected.sources) == 0 {
+		return o.nothing(object, selected.pods)
+	}
+	return selected.print(ctx, o, client, namespace, len(selected.sources) > 1 || o.Ref.Kind.ManyPods(object))
+}
+
+// add appends the pods of object, whose kind is o.Ref.Kind.
+func (sel *selection) add(ctx context.Context, o *Options, client kubernetes.Interface, namespace string, object runtime.Object) error {
 	list, err := client.CoreV1().Pods(namespace).List(ctx, metav1.ListOptions{LabelSelector: o.Ref.Kind.PodSelector(object)})
 	if err != nil {
 		return fmt.Errorf("listing its pods: %w", err)
@@ -186,24 +212,25 @@ func show(ctx context.Context, o *Options, client kubernetes.Interface, namespac
 		pods = append(pods, pod)
 	}
 	slices.SortFunc(pods, inOrder)
-	var sources []source
+	sel.pods, sel.store = append(sel.pods, pods...), cmp.Or(store, sel.store)
 	for _, pod := range pods {
-		sources = append(sources, o.sources(pod, gone[pod])...)
+		sel.sources = append(sel.sources, o.sources(pod, gone[pod])...)
 	}
-	if len(sources) == 0 {
-		return o.nothing(object, pods)
-	}
+	return nil
+}
 
-	out := newOutput(o.Factory, o.Prefix != nil && *o.Prefix || o.Prefix == nil && (len(sources) > 1 || o.Ref.Kind.ManyPods(object)))
+// print prints the logs one after the other. Several are opened ahead, so that their requests overlap.
+func (sel *selection) print(ctx context.Context, o *Options, client kubernetes.Interface, namespace string, prefixByDefault bool) error {
+	sources, out := sel.sources, newOutput(o.Factory, ptr.Deref(o.Prefix, prefixByDefault))
 	type opened struct {
 		log io.ReadCloser
 		err error
 	}
 	open := o.opener(client)
 	var failures []error
-	err = ahead(ctx, len(sources), func(ctx context.Context, i int) opened {
+	err := ahead(ctx, len(sources), func(ctx context.Context, i int) opened {
 		if sources[i].gone {
-			return opened{o.openRetained(ctx, store, sources[i]), nil}
+			return opened{o.openRetained(ctx, sel.store, sources[i]), nil}
 		}
 		log, err := open(ctx, namespace, sources[i].pod.Name, o.podLogOptions(sources[i]))
 		return opened{log, err}

@@ -28,13 +28,13 @@ type output struct {
 	colour bool
 	first  func() // called before a line is written; may be nil
 
-	mu sync.Mutex
+	mu *sync.Mutex // shared by copies, which write to the same w
 	w  *bufio.Writer
 }
 
 func newOutput(f *command.Factory, prefix bool) *output {
 	raw := printer.Raw(f.Streams.Out)
-	return &output{prefix: prefix, colour: f.Colour(raw), w: bufio.NewWriterSize(raw, 64<<10)}
+	return &output{prefix: prefix, colour: f.Colour(raw), mu: &sync.Mutex{}, w: bufio.NewWriterSize(raw, 64<<10)}
 }
 
 // colours are those that can be read on a dark and on a light ground.

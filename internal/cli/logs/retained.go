@@ -40,6 +40,9 @@ func (o *Options) retained(namespace string, object runtime.Object, live []*core
 func replaced(gone *corev1.Pod, live []*corev1.Pod) bool {
 	index, indexed := workload.PodIndex(gone)
 	return slices.ContainsFunc(live, func(p *corev1.Pod) bool {
+		if _, volcano := taskIndex(gone); volcano {
+			return p.Name == gone.Name
+		}
 		i, _ := workload.PodIndex(p)
 		return !indexed || i == index
 	})

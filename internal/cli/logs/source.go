@@ -9,6 +9,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/cli/workload"
 )
 
@@ -33,13 +34,16 @@ func (s source) label() string {
 	return label
 }
 
-// inOrder is the order in which pods are shown: by index, creation, name. Those without an index come first.
+// inOrder is the order in which pods are shown: by task, index, creation, name. Those without an index come first.
 func inOrder(a, b *corev1.Pod) int {
-	return cmp.Or(cmp.Compare(order(a), order(b)), workload.Older(a, b))
+	return cmp.Or(cmp.Compare(a.Labels[batch.TaskKey], b.Labels[batch.TaskKey]), cmp.Compare(order(a), order(b)), workload.Older(a, b))
 }
 
 func order(pod *corev1.Pod) int {
 	if index, ok := workload.PodIndex(pod); ok {
+		return index
+	}
+	if index, ok := taskIndex(pod); ok {
 		return index
 	}
 	return -1
@@ -51,7 +55,16 @@ func (o *Options) wants(pod *corev1.Pod) bool {
 		return true
 	}
 	index, ok := workload.PodIndex(pod)
+	if !ok {
+		index, ok = taskIndex(pod)
+	}
 	return ok && o.Indexes.Has(index)
+}
+
+// taskIndex returns the index of a Volcano Job's pod within its task.
+func taskIndex(pod *corev1.Pod) (int, bool) {
+	index, err := strconv.Atoi(pod.Labels[batch.IndexKey])
+	return index, err == nil
 }
 
 // containers returns the names of the containers asked for, in the order in which they start.

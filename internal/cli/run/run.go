@@ -16,6 +16,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/kubernetes"
 
 	"github.com/drover-dev/drover/internal/cli/command"
@@ -156,7 +157,7 @@ func Run(ctx context.Context, o *Options) error {
 		return o.print(job, structured, " created")
 	}
 
-	v, err := o.SeeThrough(ctx, client, namespace, job)
+	v, err := o.Await(ctx, client, namespace, workload.Ref{Kind: workload.Lookup(workload.Job), Name: job.Name}, job)
 	if o.Remove {
 		err = errors.Join(err, o.remove(ctx, client, namespace, job))
 	} else if ctx.Err() != nil {
@@ -173,11 +174,10 @@ func Run(ctx context.Context, o *Options) error {
 	return command.ExitWith(v.Code())
 }
 
-// SeeThrough waits until a Job that was just created has ended, with or without its logs, and tells how it did. Of o it needs Factory,
+// Await waits until a workload that was just created finishes, optionally printing its logs, and reports the result. It uses Factory,
 // Output, Logs, Remove, Timeout and BackoffLimit.
-func (o *Options) SeeThrough(ctx context.Context, client kubernetes.Interface, namespace string, job *batchv1.Job) (wait.Verdict, error) {
+func (o *Options) Await(ctx context.Context, client kubernetes.Interface, namespace string, ref workload.Ref, job runtime.Object) (wait.Verdict, error) {
 	f := o.Factory
-	ref := workload.Ref{Kind: workload.Lookup("job"), Name: job.Name}
 	out := f.Streams.Out
 	if o.Logs || o.Output.Format() != "" {
 		out = f.Streams.ErrOut // standard output is for the logs or the object
@@ -189,13 +189,17 @@ func (o *Options) SeeThrough(ctx context.Context, client kubernetes.Interface, n
 	var v wait.Verdict
 	var err error
 	var last string
-	r := &retries{o: o, client: client, job: job}
-	defer r.watch(waiting)()
+	var seen func(runtime.Object)
+	if batchJob, ok := job.(*batchv1.Job); ok {
+		r := &retries{o: o, client: client, job: batchJob}
+		defer r.watch(waiting)()
+		seen = r.observe(waiting)
+	}
 	if o.Logs {
-		v, err = logs.Follow(waiting, &logs.Options{Factory: f, Ref: ref, Tail: -1, FromStart: true, Seen: r.observe(waiting)}, job)
+		v, err = logs.Follow(waiting, &logs.Options{Factory: f, Ref: ref, Tail: -1, FromStart: true, Seen: seen}, job)
 	} else {
 		progress := wait.NewProgress(f, []workload.Ref{ref})
-		progress.Seen = r.observe(waiting)
+		progress.Seen = seen
 		stop := progress.Start(waiting, client, namespace)
 		v, err = wait.Await(waiting, f, ref.Kind.Open(client, namespace), ref, job, progress)
 		stop()
@@ -220,7 +224,7 @@ func (o *Options) SeeThrough(ctx context.Context, client kubernetes.Interface, n
 		_, _ = fmt.Fprintln(out, v)
 	}
 	wait.Explain(ctx, f, client, namespace, v)
-	if !o.Remove && (!o.Logs || ref.Kind.ManyPods(job)) { // the logs of one pod have just been shown
+	if !o.Remove && (!o.Logs || ref.Kind.ManyPods == nil || ref.Kind.ManyPods(job)) { // the logs of one pod have just been shown
 		wait.Advise(f, v)
 	}
 	return v, nil

@@ -72,7 +72,7 @@ func Run(ctx context.Context, o *Options) error {
 	}
 	var text string
 	if o.Ref.Kind.Name == workload.JobFlow {
-		observed, err := observeFlow(ctx, client, namespace, o.Ref.Name, f.Clock.Now())
+		observed, err := workload.ObserveFlow(ctx, client, namespace, o.Ref.Name, f.Clock.Now())
 		if err != nil {
 			return pick.Explain(ctx, f, o.Ref, "showing", err)
 		}

@@ -16,6 +16,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 
 	"github.com/drover-dev/drover/internal/cli/command"
+	"github.com/drover-dev/drover/internal/cli/printer"
 	"github.com/drover-dev/drover/internal/cli/workload"
 )
 
@@ -99,11 +100,13 @@ func (p *Progress) tell(ctx context.Context, client kubernetes.Interface, namesp
 	ticker := p.f.Clock.NewTicker(progressEvery)
 	defer ticker.Stop()
 	last, toldAt := "", began
+	pulls := pullReporter{f: p.f, client: client, namespace: namespace, printed: map[string]bool{}}
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case now := <-ticker.C():
+			pulls.report(ctx, p.first())
 			text := p.Remaining()
 			if text == "" || text == last && now.Sub(toldAt) < reassureEvery {
 				continue
@@ -136,12 +139,7 @@ func (p *Progress) Remaining() string {
 // trouble returns why a pod of the first target cannot start, or how the last one failed, as an addition to a line; "" if there is nothing
 // to tell.
 func (p *Progress) trouble(ctx context.Context, client kubernetes.Interface, namespace string) string {
-	p.mu.Lock()
-	var first target
-	if len(p.waiting) > 0 {
-		first = p.waiting[0]
-	}
-	p.mu.Unlock()
+	first := p.first()
 	if client == nil || first.object == nil || first.ref.Kind.PodSelector == nil {
 		return ""
 	}
@@ -167,5 +165,18 @@ func (p *Progress) trouble(ctx context.Context, client kubernetes.Interface, nam
 			}
 		}
 	}
+	if len(all) == 0 && first.summary.Message != "" { // such as a gang that is not admitted
+		return "; " + printer.Escape(first.summary.Message)
+	}
 	return ""
+}
+
+// first returns the first target that is still awaited, or the zero target.
+func (p *Progress) first() target {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.waiting) == 0 {
+		return target{}
+	}
+	return p.waiting[0]
 }

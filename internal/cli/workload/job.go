@@ -51,6 +51,7 @@ func SummarizeJob(job *batchv1.Job) Summary {
 		Active:  int(job.Status.Active),
 		Images:  images(job.Spec.Template.Spec.Containers),
 	}
+	s.Starting = job.Status.Ready != nil && *job.Status.Ready < job.Status.Active
 	if job.Status.StartTime != nil {
 		s.Started = job.Status.StartTime.Time
 	}

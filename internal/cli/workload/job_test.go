@@ -59,7 +59,7 @@ func TestSummarizeJob(t *testing.T) {
 		},
 		"a Job whose pods have not started": {
 			job:  Job("x", Running(1, 0, 0), withStatus(func(s *batchv1.JobStatus) { s.Ready = new(int32(0)) })),
-			want: workload.Summary{Status: "Starting", Done: "0/1", Active: 1, Started: started},
+			want: workload.Summary{Status: "Starting", Starting: true, Done: "0/1", Active: 1, Started: started},
 		},
 		"a Job that wants no pods": {
 			job:  Job("x", Wanting(1, 0), Running(0, 0, 1)),

@@ -3,15 +3,21 @@
 package workload
 
 import (
+	"context"
 	"fmt"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/duration"
 	"k8s.io/client-go/kubernetes"
 
+	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/apis/volcano/flow"
+	"github.com/drover-dev/drover/internal/core/jobflow"
 )
 
 // JobFlow is the name of the kind JobFlow of Volcano.
@@ -58,6 +64,9 @@ func SummarizeJobFlow(f *flow.JobFlow) Summary {
 		s.Outcome, s.Ended = Succeeded, lastEnd(f)
 	case flow.Failed:
 		s.Outcome, s.Ended = Failed, lastEnd(f)
+		if failed := slices.Concat(f.Status.FailedJobs, f.Status.TerminatedJobs); len(failed) > 0 {
+			s.Message = "failed Jobs: " + strings.Join(failed, ", ")
+		}
 	case "":
 		s.Status = "Pending"
 	case flow.Pending, flow.Running, flow.Terminating:
@@ -86,4 +95,30 @@ func jobFlowCells(f *flow.JobFlow, now time.Time) []string {
 		ran = duration.HumanDuration(d)
 	}
 	return []string{s.Status, s.Done, strconv.Itoa(len(f.Status.RunningJobs)), strconv.Itoa(len(f.Status.FailedJobs) + len(f.Status.TerminatedJobs)), ran}
+}
+
+// ObserveFlow reads a JobFlow with the JobTemplates and Jobs of its namespace. It does not probe pods.
+func ObserveFlow(ctx context.Context, client kubernetes.Interface, namespace, name string, now time.Time) (jobflow.Observed, error) {
+	object, err := JobFlows(client, namespace).Get(ctx, name, metav1.GetOptions{})
+	if err != nil {
+		return jobflow.Observed{}, err
+	}
+	o := jobflow.Observed{Flow: object.(*flow.JobFlow), Templates: map[string]*flow.JobTemplate{}, Jobs: map[string]*batch.Job{}, Now: now}
+	templates, err := JobTemplates(client, namespace).List(ctx, metav1.ListOptions{})
+	if err != nil {
+		return o, fmt.Errorf("listing its JobTemplates: %w", err)
+	}
+	for i := range templates.(*flow.JobTemplateList).Items {
+		t := &templates.(*flow.JobTemplateList).Items[i]
+		o.Templates[t.Name] = t
+	}
+	jobs, err := VCJobs(client, namespace).List(ctx, metav1.ListOptions{})
+	if err != nil {
+		return o, fmt.Errorf("listing its Jobs: %w", err)
+	}
+	for i := range jobs.(*batch.JobList).Items {
+		j := &jobs.(*batch.JobList).Items[i]
+		o.Jobs[j.Name] = j
+	}
+	return o, nil
 }

@@ -182,6 +182,7 @@ type Summary struct {
 	Done      string // "3/5"
 	Retries   int    // pods that failed and were allowed another try
 	Active    int    // pods that run or wait to run
+	Starting  bool   // some active pods are not ready yet
 	Images    string // of the containers, separated by commas
 	Started   time.Time
 	Ended     time.Time // zero while it goes on

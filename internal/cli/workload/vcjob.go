@@ -55,7 +55,7 @@ func vcJobKind() *Kind {
 func SummarizeVCJob(j *batch.Job) Summary {
 	s := Summary{
 		Status: string(j.Status.State.Phase), Retries: int(j.Status.RetryCount), Active: int(j.Status.Pending + j.Status.Running),
-		Started: j.CreationTimestamp.Time,
+		Started: j.CreationTimestamp.Time, Starting: j.Status.Pending > 0,
 	}
 	wanted := int32(0)
 	var containers []corev1.Container

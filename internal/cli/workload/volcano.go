@@ -40,7 +40,11 @@ func CreateVolcano(ctx context.Context, client kubernetes.Interface, version sch
 	if err != nil {
 		return fmt.Errorf("writing the object: %w", err)
 	}
-	answer, err := plainly(client.Discovery().RESTClient().Post(), version, resource, namespace).Param("fieldManager", fieldManager).Body(body).Do(ctx).Raw()
+	result := plainly(client.Discovery().RESTClient().Post(), version, resource, namespace).Param("fieldManager", fieldManager).Body(body).Do(ctx)
+	if err := result.Error(); err != nil { // unlike the error of Raw, it carries the message of the API server
+		return err
+	}
+	answer, err := result.Raw()
 	if err != nil {
 		return err
 	}

@@ -18,11 +18,11 @@ import (
 	"github.com/drover-dev/drover/internal/kubeclient/volcano/client"
 )
 
-// flowAPI is what a Controller asks of the API server. Errors are those of client-go.
+// flowAPI is the part of the API server that a Controller uses. It returns client-go's errors.
 type flowAPI interface {
 	// Flow reads a JobFlow from the API server itself.
 	Flow(ctx context.Context, namespace, name string) (*flow.JobFlow, error)
-	// StoreFlowStatus writes f.Status, provided that the stored JobFlow has f's resource version, and returns what is stored then.
+	// StoreFlowStatus changes the status from that of before to that of f. It conflicts if the JobFlow has changed since before.
 	StoreFlowStatus(ctx context.Context, before, f *flow.JobFlow) (*flow.JobFlow, error)
 	// StoreTemplateStatus does the same for a JobTemplate.
 	StoreTemplateStatus(ctx context.Context, before, t *flow.JobTemplate) error
@@ -30,7 +30,7 @@ type flowAPI interface {
 	// Job reads a Job from the API server itself.
 	Job(ctx context.Context, namespace, name string) (*batch.Job, error)
 	CreateJob(ctx context.Context, j *batch.Job) (*batch.Job, error)
-	// DeleteJob deletes one Job, and no other of its name, and lets the garbage collector delete its pods.
+	// DeleteJob deletes a Job by name and UID. The garbage collector deletes its pods.
 	DeleteJob(ctx context.Context, namespace string, job jobflow.JobKey) error
 }
 
@@ -64,16 +64,16 @@ func (c flowClient) DeleteJob(ctx context.Context, namespace string, job jobflow
 	})
 }
 
-// prober puts questions to pods.
+// prober runs HTTP and TCP probes against pods.
 type prober interface {
-	// Ask reports whether the answer is yes. What does not answer in time says no.
+	// Ask reports whether the probe succeeds. A timeout is a failure.
 	Ask(ctx context.Context, q jobflow.Question) bool
 }
 
-// probeTimeout is how long a pod has to answer.
+// probeTimeout limits one probe.
 const probeTimeout = time.Second
 
-// httpProber asks over the network. It follows no redirections, so that a pod cannot have others asked.
+// httpProber probes over the network. It follows no redirects, so that a pod cannot point it at another host.
 type httpProber struct {
 	client http.Client
 	dialer net.Dialer
@@ -97,7 +97,7 @@ func (p *httpProber) Ask(ctx context.Context, q jobflow.Question) bool {
 		if err != nil {
 			return false
 		}
-		_ = c.Close() // that it could be opened is all that was asked
+		_ = c.Close() // only the connect matters
 		return true
 	}
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address+q.Path, http.NoBody)
@@ -115,6 +115,6 @@ func (p *httpProber) Ask(ctx context.Context, q jobflow.Question) bool {
 	if err != nil {
 		return false
 	}
-	_ = answer.Body.Close() // nobody reads it
+	_ = answer.Body.Close() // only the status matters
 	return answer.StatusCode >= http.StatusOK && answer.StatusCode < http.StatusBadRequest
 }

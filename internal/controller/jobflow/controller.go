@@ -44,7 +44,7 @@ func (c Config) Validate() error {
 	return nil
 }
 
-// Controller runs JobFlows of Volcano, and keeps the status of their JobTemplates.
+// Controller reconciles JobFlows and the status of JobTemplates.
 type Controller struct {
 	api    flowAPI
 	prober prober
@@ -55,7 +55,7 @@ type Controller struct {
 	flows     cache.Indexer // with flowIndexers
 	templates cache.Indexer // by namespace and name
 	jobs      cache.Indexer // with templateIndexers
-	pods      cache.Indexer // with podIndexers
+	pods      cache.Indexer // with informers.PodIndexers
 	synced    []cache.InformerSynced
 	informers []cache.SharedIndexInformer // that this controller runs itself
 	caches    *informers.VolcanoCaches
@@ -66,8 +66,7 @@ type Controller struct {
 	runner *reconcile.Runner
 }
 
-// New returns a controller that follows pods through kinds, Jobs of Volcano through caches, and JobFlows and
-// JobTemplates through vc, and writes through vc. It starts nothing; kinds must be started by the caller.
+// New returns a Controller. It starts nothing; the caller starts the informers of kinds.
 func New(cfg Config, vc *client.Client, kinds *informers.KubeCaches, caches *informers.VolcanoCaches, events reconcile.EventSink, c clock.WithTicker, log *slog.Logger) (*Controller, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("configuring the JobFlow controller: %w", err)
@@ -134,10 +133,10 @@ func (c *Controller) runInformers(ctx context.Context, running *sync.WaitGroup) 
 	}
 }
 
-// Ready is closed once the controller knows the cluster and works.
+// Ready is closed once the caches have synced.
 func (c *Controller) Ready() <-chan struct{} { return c.runner.Ready() }
 
-// The indexes: JobFlows by "namespace/name" of the JobTemplates and of the Jobs that their entries mean, and Jobs by "namespace.name" of
+// Index names. JobFlows are indexed by the "namespace/name" of each step's JobTemplate and Job, and Jobs by the "namespace.name" of
 // their JobTemplate.
 const (
 	flowsOfTemplate = "template"
@@ -173,7 +172,7 @@ var templateIndexers = cache.Indexers{
 	},
 }
 
-// The handlers do no work: they wake the workers, and note how Jobs were that are gone.
+// The event handlers only enqueue keys and record the last state of deleted Jobs.
 
 func (c *Controller) flowAdded(f *flow.JobFlow) { c.queue.Add(reconcile.KeyOf(f)) }
 
@@ -219,7 +218,7 @@ func (c *Controller) jobAdded(j *batch.Job) {
 	if key := flowOf(j); key != "" {
 		c.queue.Add(key)
 	}
-	c.templateNews(j)
+	c.enqueueTemplate(j)
 }
 
 func (c *Controller) jobUpdated(before, after *batch.Job) {
@@ -242,11 +241,11 @@ func (c *Controller) jobDeleted(j *batch.Job) {
 		}
 		c.queue.Add(reconcile.KeyOf(f))
 	}
-	c.templateNews(j)
+	c.enqueueTemplate(j)
 }
 
-// templateNews has the status of the JobTemplate of a Job looked at.
-func (c *Controller) templateNews(j *batch.Job) {
+// enqueueTemplate enqueues the JobTemplate from which j was created.
+func (c *Controller) enqueueTemplate(j *batch.Job) {
 	namespace := j.Namespace + "."
 	if of := jobflow.TemplateOf(j); len(of) > len(namespace) && of[:len(namespace)] == namespace {
 		c.status.Add(j.Namespace + "/" + of[len(namespace):])

@@ -14,16 +14,16 @@ import (
 // The metrics of Volcano's JobFlow controller, by the same names and with the same labels.
 var (
 	flowsSucceeded = metrics.NewCounterVec(&metrics.CounterOpts{
-		Subsystem: "volcano", Name: "jobflow_succeed_phase_count", Help: "How many JobFlows have come to the phase Succeed", StabilityLevel: metrics.ALPHA,
+		Subsystem: "volcano", Name: "jobflow_succeed_phase_count", Help: "Number of JobFlows that entered the phase Succeed", StabilityLevel: metrics.ALPHA,
 	}, []string{"jobflow_namespace"})
 	flowsFailed = metrics.NewCounterVec(&metrics.CounterOpts{
-		Subsystem: "volcano", Name: "jobflow_failed_phase_count", Help: "How many JobFlows have come to the phase Failed", StabilityLevel: metrics.ALPHA,
+		Subsystem: "volcano", Name: "jobflow_failed_phase_count", Help: "Number of JobFlows that entered the phase Failed", StabilityLevel: metrics.ALPHA,
 	}, []string{"jobflow_namespace"})
 )
 
 var registerFlowMetrics = sync.OnceFunc(func() { legacyregistry.MustRegister(flowsSucceeded, flowsFailed) })
 
-// measureFlow counts a JobFlow that has come to a new phase.
+// measureFlow records a phase change in the metrics.
 func measureFlow(f *flow.JobFlow, before flow.Phase) {
 	if f.Status.State.Phase == before {
 		return

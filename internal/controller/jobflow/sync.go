@@ -9,74 +9,23 @@ import (
 	"maps"
 	"slices"
 	"sync"
-	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/tools/cache"
 
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/apis/volcano/flow"
 	"github.com/drover-dev/drover/internal/controller/informers"
 	"github.com/drover-dev/drover/internal/controller/reconcile"
-	"github.com/drover-dev/drover/internal/core/backoff"
 	"github.com/drover-dev/drover/internal/core/jobflow"
 )
 
-// flowState is what the controller remembers about one JobFlow between syncs. After a restart, all but the last state of deleted Jobs
-// is rebuilt from the API server.
-type flowState struct {
-	flow reconcile.Overlay[*flow.JobFlow]
-
-	mu           sync.Mutex
-	gone         map[string]*batch.Job // deleted Jobs by name, until the stored status includes their last state
-	replacements backoff.Replacements
-
-	// Only the worker that syncs the JobFlow uses the remaining fields.
-
-	made    map[string]*batch.Job // by name: Jobs that the cache may not hold yet
-	cached  map[string]*batch.Job // by name: the flow's Jobs as last read from the cache
-	deleted map[types.UID]bool    // Jobs that the controller has deleted
-	told    map[jobflow.Event]bool
-}
-
-func newFlowState() *flowState {
-	return &flowState{
-		gone: map[string]*batch.Job{}, made: map[string]*batch.Job{}, cached: map[string]*batch.Job{},
-		deleted: map[types.UID]bool{}, told: map[jobflow.Event]bool{},
-	}
-}
-
-func (s *flowState) noteGone(j *batch.Job, now time.Time) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.gone[j.Name] = j
-	s.replacements.Observe(j.Name, j.CreationTimestamp.Time, now)
-}
-
-func (s *flowState) goneJobs() map[string]*batch.Job {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return maps.Clone(s.gone)
-}
-
-// forgetGone forgets Jobs of which the stored status tells.
-func (s *flowState) forgetGone(known map[string]*batch.Job) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for name, j := range known {
-		if s.gone[name] == j {
-			delete(s.gone, name)
-		}
-	}
-}
-
-// maxStepsPerSync bounds how many plans one sync carries out; what is left then is for the next.
+// maxStepsPerSync limits the plans that one sync executes before it requeues the JobFlow.
 const maxStepsPerSync = 8
 
-// syncFlow looks at one JobFlow and does what is to be done now.
+// syncFlow reconciles one JobFlow.
 func (c *Controller) syncFlow(ctx context.Context, key string) error {
 	o, exists, err := c.flows.GetByKey(key)
 	if err != nil {
@@ -91,7 +40,7 @@ func (c *Controller) syncFlow(ctx context.Context, key string) error {
 	return s.run(ctx)
 }
 
-// flowSync is one look at one JobFlow.
+// flowSync is one sync of one JobFlow.
 type flowSync struct {
 	c     *Controller
 	key   string
@@ -108,13 +57,13 @@ func (s *flowSync) run(ctx context.Context) error {
 		}
 		plan := jobflow.Decide(o)
 		s.c.log.Debug("Decided", "jobFlow", s.key, "because", plan.Because)
-		s.tell(plan.Events)
+		s.emitOnce(plan.Events)
 		if len(plan.Ask) > 0 {
 			s.ask(ctx, plan.Ask, answers)
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
-			continue // each time with more answers
+			continue // decide again with the probe results
 		}
 		round++
 		plan.Create = slices.DeleteFunc(plan.Create, s.backOff)
@@ -125,7 +74,7 @@ func (s *flowSync) run(ctx context.Context) error {
 			}
 			return nil
 		}
-		if err := s.carryOut(ctx, o, plan); err != nil {
+		if err := s.execute(ctx, o, plan); err != nil {
 			return err
 		}
 	}
@@ -144,11 +93,11 @@ func (s *flowSync) backOff(j *batch.Job) bool {
 	return wait > 0
 }
 
-// tell tells events, each once.
-func (s *flowSync) tell(events []jobflow.Event) {
+// emitOnce emits the events that were not emitted before.
+func (s *flowSync) emitOnce(events []jobflow.Event) {
 	for _, e := range events {
-		if !s.state.told[e] {
-			s.state.told[e] = true
+		if !s.state.emitted[e] {
+			s.state.emitted[e] = true
 			s.c.events.Event(s.flow, e.Type, e.Reason, e.Message)
 		}
 	}
@@ -168,7 +117,7 @@ func (s *flowSync) ask(ctx context.Context, questions []jobflow.Question, answer
 	asking.Wait()
 }
 
-// observe gathers what the next decision may look at.
+// observe collects the input of the next decision.
 func (s *flowSync) observe(answers map[jobflow.Question]bool) (jobflow.Observed, error) {
 	c, namespace := s.c, s.flow.Namespace
 	o := jobflow.Observed{
@@ -212,7 +161,7 @@ func (s *flowSync) observe(answers map[jobflow.Question]bool) (jobflow.Observed,
 	return o, nil
 }
 
-// job returns the Job of that name as the cache shows it or as we know it better, or nil.
+// job returns the newest known version of a Job, or nil. gone is the Job of that name that the delete handler reported, if any.
 func (s *flowSync) job(name string, gone *batch.Job) (*batch.Job, error) {
 	seen := informers.SeenVersion(s.c.jobs, s.flow.Namespace)
 	found, exists, err := s.c.jobs.GetByKey(s.flow.Namespace + "/" + name)
@@ -233,9 +182,9 @@ func (s *flowSync) job(name string, gone *batch.Job) (*batch.Job, error) {
 	default:
 		j = last
 	}
-	if known := s.state.made[name]; known != nil {
+	if known := s.state.created[name]; known != nil {
 		if j != nil && reconcile.IsAsNew(j, known) || informers.IsKnown(known, seen) {
-			delete(s.state.made, name) // the cache knows all about it, also that it is gone
+			delete(s.state.created, name) // the cache has caught up
 		} else {
 			j = known
 		}
@@ -246,8 +195,8 @@ func (s *flowSync) job(name string, gone *batch.Job) (*batch.Job, error) {
 	return j, nil
 }
 
-// carryOut does what a plan says.
-func (s *flowSync) carryOut(ctx context.Context, o jobflow.Observed, plan jobflow.Plan) error {
+// execute executes a plan.
+func (s *flowSync) execute(ctx context.Context, o jobflow.Observed, plan jobflow.Plan) error {
 	var errs []error
 	for _, j := range plan.Create {
 		errs = append(errs, s.create(ctx, j))
@@ -271,25 +220,25 @@ func (s *flowSync) carryOut(ctx context.Context, o jobflow.Observed, plan jobflo
 }
 
 func (s *flowSync) create(ctx context.Context, j *batch.Job) error {
-	made, err := s.c.api.CreateJob(ctx, j)
+	created, err := s.c.api.CreateJob(ctx, j)
 	switch {
 	case err == nil:
 		e := jobflow.Created(j.Name)
 		s.c.events.Event(s.flow, e.Type, e.Reason, e.Message)
 		s.c.log.Info("Created Job", "jobFlow", s.key, "job", reconcile.KeyOf(j))
-	case apierrors.IsAlreadyExists(err): // an earlier answer was lost, or it is another's
-		if made, err = s.c.api.Job(ctx, j.Namespace, j.Name); err != nil {
-			return fmt.Errorf("finding out whose Job %q is: %w", j.Name, err)
+	case apierrors.IsAlreadyExists(err): // an earlier response was lost, or the Job has another owner
+		if created, err = s.c.api.Job(ctx, j.Namespace, j.Name); err != nil {
+			return fmt.Errorf("checking the owner of Job %q: %w", j.Name, err)
 		}
 	case reconcile.IsNamespaceTerminating(err):
 		return nil
 	default:
 		if reconcile.OutcomeOf(err) == reconcile.Rejected {
-			s.tell([]jobflow.Event{jobflow.FailedCreate(j.Name, err)})
+			s.emitOnce([]jobflow.Event{jobflow.FailedCreate(j.Name, err)})
 		}
 		return fmt.Errorf("creating Job %q: %w", j.Name, err)
 	}
-	s.state.made[j.Name] = made
+	s.state.created[j.Name] = created
 	return nil
 }
 
@@ -302,13 +251,13 @@ func (s *flowSync) store(ctx context.Context, o jobflow.Observed, status *flow.J
 	case apierrors.IsConflict(err):
 		live, err := s.c.api.Flow(ctx, s.flow.Namespace, s.flow.Name)
 		if apierrors.IsNotFound(err) {
-			return nil // the watch will tell
+			return nil // a delete event follows
 		}
 		if err != nil {
 			return fmt.Errorf("reading JobFlow %s after a conflict: %w", s.key, err)
 		}
 		if live.UID != s.flow.UID {
-			return fmt.Errorf("looking at JobFlow %s: it was replaced by another of its name", s.key)
+			return fmt.Errorf("reading JobFlow %s: it was replaced by another of its name", s.key)
 		}
 		s.flow = live
 		s.state.flow.RecordRead(live)

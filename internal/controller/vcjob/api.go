@@ -28,24 +28,24 @@ import (
 	"github.com/drover-dev/drover/internal/kubeclient/volcano/client"
 )
 
-// apiServer is what a Controller asks of the API server. Errors are those of client-go.
+// apiServer is the part of the API server that a Controller uses. It returns client-go's errors.
 type apiServer interface {
 	// Job reads a Job from the API server itself.
 	Job(ctx context.Context, namespace, name string) (*batch.Job, error)
-	// StoreStatus writes j.Status, provided that the stored Job has j's resource version, and returns the new version.
+	// StoreStatus changes the status of j and returns the new resource version. It conflicts if the Job has changed.
 	StoreStatus(ctx context.Context, j *batch.Job, status *batch.JobStatus) (resourceVersion string, err error)
-	// NameClaims writes the names of claims that j.Spec.Volumes has in the same way, and returns what is stored then.
+	// NameClaims writes the claim names in j.Spec.Volumes and returns the stored Job. It conflicts if the Job has changed.
 	NameClaims(ctx context.Context, j *batch.Job) (*batch.Job, error)
-	// DeleteJob deletes a Job and waits for nothing; what belongs to it goes first.
+	// DeleteJob starts a foreground deletion. It conflicts if the Job has changed.
 	DeleteJob(ctx context.Context, j *batch.Job) error
-	// DeleteCommand deletes one Command and no other of its name.
+	// DeleteCommand deletes a Command by name and UID.
 	DeleteCommand(ctx context.Context, c *bus.Command) error
 
 	Pod(ctx context.Context, namespace, name string) (*corev1.Pod, error)
 	CreatePod(ctx context.Context, p *corev1.Pod) (*corev1.Pod, error)
-	// MarkPod notes on one pod that it is about to be deleted, and for which restart; "" for none.
+	// MarkPod annotates a pod as about to be deleted. restart is the value of vcjob.RestartKey, or "".
 	MarkPod(ctx context.Context, namespace string, pod vcjob.PodKey, restart string) error
-	// DeletePod asks for one pod, and no other of its name, to be deleted with its own grace period.
+	// DeletePod deletes a pod by name and UID, with its own grace period.
 	DeletePod(ctx context.Context, namespace string, pod vcjob.PodKey) error
 
 	Group(ctx context.Context, namespace, name string) (*scheduling.PodGroup, error)
@@ -53,20 +53,19 @@ type apiServer interface {
 	UpdateGroup(ctx context.Context, before, g *scheduling.PodGroup) (*scheduling.PodGroup, error)
 	DeleteGroup(ctx context.Context, g *scheduling.PodGroup) error
 
-	// Native, CreateNative and ResizeNative are for the PodGroups of Kubernetes. ResizeNative writes minCount, provided that the
-	// stored one has g's resource version.
+	// Native, CreateNative and ResizeNative access Kubernetes PodGroups. ResizeNative writes minCount, and conflicts if g has changed.
 	Native(ctx context.Context, namespace, name string) (*schedulingv1beta1.PodGroup, error)
 	CreateNative(ctx context.Context, g *schedulingv1beta1.PodGroup) (*schedulingv1beta1.PodGroup, error)
 	ResizeNative(ctx context.Context, g *schedulingv1beta1.PodGroup) (*schedulingv1beta1.PodGroup, error)
 
-	// Get, Create, Update and Delete are for the objects beside the pods: claims, ConfigMaps, Services, Secrets and NetworkPolicies.
+	// Get, Create, Update and Delete access claims, ConfigMaps, Services, Secrets and NetworkPolicies.
 	Get(ctx context.Context, like metav1.Object) (metav1.Object, error)
 	Create(ctx context.Context, o metav1.Object) error
 	Update(ctx context.Context, o metav1.Object) error
 	Delete(ctx context.Context, o metav1.Object, uid types.UID) error
 }
 
-// apiClient is the apiServer of a real API server.
+// apiClient implements apiServer with client-go.
 type apiClient struct {
 	kube kubernetes.Interface
 	vc   *client.Client
@@ -88,8 +87,8 @@ func (c apiClient) NameClaims(ctx context.Context, j *batch.Job) (*batch.Job, er
 	return c.vc.Jobs(j.Namespace).Patch(ctx, j.Name, types.JSONPatchType, patch, metav1.PatchOptions{})
 }
 
-// claimNames returns a JSON patch that writes the names of claims which j.Spec.Volumes has. The rest of the spec stays with whoever has
-// written it. The version is written and not tested: so a Job that has changed is a conflict, as with any other write, and no invalid request.
+// claimNames returns a JSON patch for the claim names in j.Spec.Volumes. It replaces the resource version instead of testing it, so
+// that a concurrent change yields a conflict rather than an invalid request.
 func claimNames(j *batch.Job) ([]byte, error) {
 	type operation struct {
 		Op    string `json:"op"`
@@ -181,7 +180,7 @@ func (c apiClient) ResizeNative(ctx context.Context, g *schedulingv1beta1.PodGro
 	return c.kube.SchedulingV1beta1().PodGroups(g.Namespace).Patch(ctx, g.Name, types.MergePatchType, patch, metav1.PatchOptions{})
 }
 
-// The objects beside the pods are of few kinds, each with a client of its own type.
+// Each type of claim or plugin object has its own typed client.
 
 func (c apiClient) Get(ctx context.Context, like metav1.Object) (metav1.Object, error) {
 	namespace, name := like.GetNamespace(), like.GetName()

@@ -49,7 +49,7 @@ func (c Config) Validate() error {
 	return nil
 }
 
-// Controller runs Jobs of Volcano.
+// Controller reconciles Volcano Jobs.
 type Controller struct {
 	cfg    Config
 	api    apiServer
@@ -57,16 +57,16 @@ type Controller struct {
 	clock  clock.WithTicker
 	log    *slog.Logger
 	slots  *reconcile.Slots
-	// makeKeys makes the keys with which the pods of a Job log in to each other.
+	// makeKeys generates the key pair of the ssh plugin.
 	makeKeys func() (plugin.Keys, error)
 
 	jobs       cache.Indexer // by namespace and name
-	pods       cache.Indexer // with podIndexers
+	pods       cache.Indexer // with informers.PodIndexers
 	groups     cache.Indexer // by namespace and name
-	commands   cache.Indexer // with commandIndexers
+	commands   cache.Indexer // with informers.CommandIndexers
 	queues     cache.Indexer // by name
 	priorities cache.Indexer // by name
-	natives    cache.Indexer // PodGroups of Kubernetes by namespace and name; nil: there are none
+	natives    cache.Indexer // Kubernetes PodGroups by namespace and name; nil without native gang scheduling
 	synced     []cache.InformerSynced
 	caches     *informers.VolcanoCaches
 
@@ -76,8 +76,7 @@ type Controller struct {
 	runner *reconcile.Runner
 }
 
-// New returns a controller that follows pods and priority classes through kinds and Volcano's kinds through caches,
-// and writes through both clients. It starts nothing; kinds must be started by the caller.
+// New returns a Controller. It starts nothing; the caller starts the informers of kinds.
 func New(cfg Config, kube kubernetes.Interface, vc *client.Client, kinds *informers.KubeCaches, caches *informers.VolcanoCaches, events reconcile.EventSink, c clock.WithTicker, log *slog.Logger) (*Controller, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("configuring the Volcano Job controller: %w", err)
@@ -146,7 +145,7 @@ func (c *Controller) Run(ctx context.Context) error {
 	})
 }
 
-// Ready is closed once the controller knows the cluster and works.
+// Ready is closed once the caches have synced.
 func (c *Controller) Ready() <-chan struct{} { return c.runner.Ready() }
 
 // cachedJob returns the Job with that key, or nil.

@@ -20,8 +20,7 @@ import (
 	"github.com/drover-dev/drover/internal/core/vcjob"
 )
 
-// The handlers do no work: they wake the worker of a Job, and note what the caches do not hold: pods that are gone, and when a
-// PodGroup has become Unknown.
+// The event handlers only enqueue keys and record when a PodGroup became Unknown.
 
 func (c *Controller) jobAdded(j *batch.Job) {
 	c.queue.Add(reconcile.KeyOf(j))
@@ -45,7 +44,7 @@ func (c *Controller) jobUpdated(before, after *batch.Job) {
 func (c *Controller) jobDeleted(j *batch.Job) {
 	c.states.Delete(j.UID)
 	dropJobMetrics(j)
-	c.queue.Add(reconcile.KeyOf(j)) // Commands for it are left
+	c.queue.Add(reconcile.KeyOf(j)) // to delete its remaining Commands
 }
 
 // ownerOf returns the key and the UID of the Job that p belongs to; "": p is no pod of such a Job.
@@ -92,7 +91,7 @@ func readyContainers(p *corev1.Pod) (n int) {
 
 func (c *Controller) podDeleted(p *corev1.Pod) {
 	if _, exists, err := c.jobs.GetByKey(p.Namespace + "/" + p.Labels[batch.JobNameKey]); err == nil && exists {
-		c.queue.Add(p.Namespace + "/" + p.Labels[batch.JobNameKey]) // a later Job of the name may wait for this one to go
+		c.queue.Add(p.Namespace + "/" + p.Labels[batch.JobNameKey]) // a new Job of the same name may be waiting for the pod's name
 	}
 	key, id := ownerOf(p)
 	if key == "" {
@@ -101,7 +100,7 @@ func (c *Controller) podDeleted(p *corev1.Pod) {
 	c.wake(key, id)
 }
 
-// wake has a Job looked at: at once, unless it is wide and was looked at a moment ago.
+// wake enqueues a Job after a pod event; see wideSyncPeriod.
 func (c *Controller) wake(key string, id types.UID) {
 	if state := c.states.Get(id); state != nil {
 		state.mu.Lock()
@@ -124,7 +123,7 @@ func groupJob(g *scheduling.PodGroup) (key string, id types.UID) {
 	return g.Namespace + "/" + ref.Name, ref.UID
 }
 
-// groupDeleted wakes the Job of a PodGroup, unless nothing was left to do for it.
+// groupDeleted enqueues the Job of a PodGroup, unless it is finished and cleaned up.
 func (c *Controller) groupDeleted(g *scheduling.PodGroup) {
 	key, id := groupJob(g)
 	if key == "" {
@@ -173,7 +172,7 @@ func (c *Controller) commandAdded(cmd *bus.Command) {
 	}
 }
 
-// queueChanged wakes the Jobs that wait for a queue, and those that may wait for it from now on.
+// queueChanged enqueues the Jobs that may be waiting for a queue.
 func (c *Controller) queueChanged(q *scheduling.Queue) {
 	for _, o := range c.jobs.List() {
 		if j := o.(*batch.Job); j.Spec.Queue == q.Name && (j.Status.State.Reason == "QueueNotFound" || j.Status.State.Phase == batch.Pending && j.Status.Pending == 0) {

@@ -15,14 +15,14 @@ import (
 	"github.com/drover-dev/drover/internal/core/vcjob/plugin"
 )
 
-// sshKeyBits is the size of the keys of a Job, as Volcano makes them.
+// sshKeyBits is the RSA key size, as in Volcano.
 const sshKeyBits = 2048
 
-// newSSHKeys makes a pair of keys. It takes some hundred milliseconds of a processor.
+// newSSHKeys generates a key pair, which can take several hundred milliseconds.
 func newSSHKeys() (plugin.Keys, error) {
 	key, err := rsa.GenerateKey(rand.Reader, sshKeyBits)
 	if err != nil {
-		return plugin.Keys{}, fmt.Errorf("making an RSA key: %w", err)
+		return plugin.Keys{}, fmt.Errorf("generating an RSA key: %w", err)
 	}
 	return plugin.Keys{
 		Private: pem.EncodeToMemory(&pem.Block{Type: "RSA PRIVATE KEY", Bytes: x509.MarshalPKCS1PrivateKey(key)}),

@@ -15,10 +15,10 @@ import (
 // The metrics of Volcano's Job controller, by the same names and with the same labels.
 var (
 	vcjobsCompleted = metrics.NewCounterVec(&metrics.CounterOpts{
-		Subsystem: "volcano", Name: "job_completed_phase_count", Help: "How often a Job has come to the phase Completed", StabilityLevel: metrics.ALPHA,
+		Subsystem: "volcano", Name: "job_completed_phase_count", Help: "Number of times a Job entered the phase Completed", StabilityLevel: metrics.ALPHA,
 	}, []string{"job_name", "queue_name"})
 	vcjobsFailed = metrics.NewCounterVec(&metrics.CounterOpts{
-		Subsystem: "volcano", Name: "job_failed_phase_count", Help: "How often a Job has come to the phase Failed", StabilityLevel: metrics.ALPHA,
+		Subsystem: "volcano", Name: "job_failed_phase_count", Help: "Number of times a Job entered the phase Failed", StabilityLevel: metrics.ALPHA,
 	}, []string{"job_name", "queue_name"})
 	vcjobPodLatency = metrics.NewHistogram(&metrics.HistogramOpts{
 		Subsystem: "volcano", Name: "controller_job_to_pod_creation_latency_milliseconds", Help: "Time from the creation of a Job to that of each of its pods",
@@ -30,7 +30,7 @@ var registerMetrics = sync.OnceFunc(func() {
 	legacyregistry.MustRegister(vcjobsCompleted, vcjobsFailed, vcjobPodLatency)
 })
 
-// measurePhase counts a Job that has come to a new phase.
+// measurePhase records a phase change in the metrics.
 func measurePhase(j *batch.Job, before batch.JobPhase) {
 	if j.Status.State.Phase == before {
 		return
@@ -44,7 +44,7 @@ func measurePhase(j *batch.Job, before batch.JobPhase) {
 	}
 }
 
-// dropJobMetrics forgets what was counted for a Job that is gone.
+// dropJobMetrics deletes the series of a deleted Job.
 func dropJobMetrics(j *batch.Job) {
 	labels := map[string]string{"job_name": reconcile.KeyOf(j), "queue_name": j.Spec.Queue}
 	vcjobsCompleted.Delete(labels)

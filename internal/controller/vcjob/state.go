@@ -19,54 +19,54 @@ import (
 	"github.com/drover-dev/drover/internal/core/vcjob"
 )
 
-// jobState is what is remembered of one Job, by UID, between its syncs. All of it can be had again from the API server, but for
-// what was done to pods in the last moments; see vcjob.Lost.
+// jobState is what the controller remembers about one Job between syncs. After a restart it is rebuilt from the API server, except for
+// backoff and the most recent pod deletions; see vcjob.Lost.
 type jobState struct {
 	job    reconcile.Overlay[*batch.Job]
 	group  reconcile.Overlay[*scheduling.PodGroup]
 	native reconcile.Overlay[*schedulingv1beta1.PodGroup]
 
 	mu           sync.Mutex
-	over         string             // resource version of the Job for which the last sync has left nothing to do; "": there is something
+	over         string             // resource version at which the Job was finished and cleaned up, or ""
 	unknownSince time.Time          // when the PodGroup was seen to become Unknown
-	expect       map[types.UID]bool // pods made by us that the watch has not told of yet
+	expect       map[types.UID]bool // created pods whose add event is outstanding
 	lastSync     time.Time
-	pods         int // how many there were then
+	pods         int // number of pods at lastSync
 
-	// What follows belongs to the worker that syncs the Job; the queue gives a key to one worker at a time.
+	// Only the worker that syncs the Job uses the remaining fields.
 
-	// known are the pods that the cache had when it was last looked at. Those that it has no longer are gone.
-	known  map[types.UID]*corev1.Pod
-	gone   []vcjob.Gone // what others have deleted and nobody has acted upon
-	unsure bool         // the answer to a status write was lost: the stored Job must be read
-	// What our own writes have done to pods, until the watch tells of it.
-	made   map[types.UID]*corev1.Pod
-	marked map[types.UID]string // with the value of vcjob.RestartKey
-	going  map[types.UID]bool
-	// unresolved are names of pods whose creation was not answered.
+	// known holds the cached pods as of the last sync, to detect deletions.
+	known         map[types.UID]*corev1.Pod
+	gone          []vcjob.Gone // evictions that are not handled yet
+	statusUnknown bool         // the response to a status write was lost, so the Job must be read again
+	// The controller's own pod writes, until the cache shows them.
+	created  map[types.UID]*corev1.Pod
+	marked   map[types.UID]string // with the value of vcjob.RestartKey
+	deleting map[types.UID]bool
+	// unresolved holds the names of pods whose create response was lost.
 	unresolved map[string]bool
-	taken      map[string]string // names that other pods have, with the version of which that is known
+	taken      map[string]string // pod names that other owners use, with those pods' resource versions
 
 	groupGone types.UID          // that we have deleted
 	handled   map[types.UID]bool // Commands that we have deleted
 
-	prepared   string // for which claims and objects were made
-	dropped    bool   // the plugins' objects are gone
-	refusal    string
-	refusedFor string
-	refusals   int
-	retryAt    time.Time // not before then is a refused creation tried again
+	prepared        string // the generation for which claims and plugin objects were created
+	dropped         bool   // the plugins' objects are gone
+	rejection       string
+	rejectionReason string
+	rejections      int
+	retryAt         time.Time // end of the backoff after a rejection
 
 	replacements backoff.Replacements // of pods
 
-	dirtySince time.Time       // since when the stored status says less than it should; zero: it says all
-	told       map[string]bool // delayed actions and waits that were told of
+	dirtySince time.Time       // since when the stored status is out of date, or zero
+	emitted    map[string]bool // events that were already emitted
 }
 
 func newJobState() *jobState {
 	return &jobState{
-		expect: map[types.UID]bool{}, known: map[types.UID]*corev1.Pod{}, made: map[types.UID]*corev1.Pod{}, marked: map[types.UID]string{}, going: map[types.UID]bool{},
-		unresolved: map[string]bool{}, taken: map[string]string{}, handled: map[types.UID]bool{}, told: map[string]bool{},
+		expect: map[types.UID]bool{}, known: map[types.UID]*corev1.Pod{}, created: map[types.UID]*corev1.Pod{}, marked: map[types.UID]string{}, deleting: map[types.UID]bool{},
+		unresolved: map[string]bool{}, taken: map[string]string{}, handled: map[types.UID]bool{}, emitted: map[string]bool{},
 	}
 }
 
@@ -81,7 +81,7 @@ func (s *jobState) takenNames() map[string]bool {
 	return names
 }
 
-// noteGone notes that others have deleted a pod.
+// noteGone records an eviction.
 func (s *jobState) noteGone(g vcjob.Gone) {
 	for _, other := range s.gone {
 		if other.Task == g.Task && other.Index == g.Index {
@@ -91,16 +91,16 @@ func (s *jobState) noteGone(g vcjob.Gone) {
 	s.gone = append(s.gone, g)
 }
 
-// noteGonePod does so for a pod, unless we have deleted it.
+// noteGonePod records that a pod has disappeared. That is an eviction unless the controller deleted it.
 func (s *jobState) noteGonePod(p *corev1.Pod, now time.Time) {
 	s.replacements.Observe(p.Name, p.CreationTimestamp.Time, now)
 	_, marked := s.marked[p.UID]
-	if g, ok := vcjob.GoneFrom(p, now); ok && !marked && !s.going[p.UID] {
+	if g, ok := vcjob.GoneFrom(p, now); ok && !marked && !s.deleting[p.UID] {
 		s.noteGone(g)
 	}
 }
 
-// isOver reports whether the last sync has left nothing to do for that version of the Job.
+// isOver reports whether that version of the Job is finished and cleaned up.
 func (s *jobState) isOver(version string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -121,7 +121,7 @@ func (s *jobState) expected(id types.UID) bool {
 	return known
 }
 
-// groupUnknownSince returns when the watch has told that the PodGroup is Unknown; zero: it has not, or that was acted upon.
+// groupUnknownSince returns when the PodGroup became Unknown; zero if it did not, or if that was handled.
 func (s *jobState) groupUnknownSince() time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -132,12 +132,12 @@ func (s *jobState) groupUnknownSince() time.Time {
 func (s *jobState) withOverlay(p *corev1.Pod, now time.Time) *corev1.Pod {
 	restart, marked := s.marked[p.UID]
 	_, shown := p.Annotations[batch.OutOfSyncKey]
-	going := s.going[p.UID] && p.DeletionTimestamp == nil
+	deleting := s.deleting[p.UID] && p.DeletionTimestamp == nil
 	if shown {
 		delete(s.marked, p.UID)
 		marked = false
 	}
-	if !marked && !going {
+	if !marked && !deleting {
 		return p
 	}
 	p = p.DeepCopy()
@@ -150,13 +150,13 @@ func (s *jobState) withOverlay(p *corev1.Pod, now time.Time) *corev1.Pod {
 			p.Annotations[vcjob.RestartKey] = restart
 		}
 	}
-	if going {
+	if deleting {
 		p.DeletionTimestamp = &metav1.Time{Time: now}
 	}
 	return p
 }
 
-// commandsLeft returns the Commands that we have not deleted, and forgets those that the watch does not tell of any more.
+// commandsLeft returns the cached Commands that the controller has not deleted yet.
 func (s *jobState) commandsLeft(all []any) []*bus.Command {
 	var left []*bus.Command
 	seen := make(map[types.UID]bool, len(all))

@@ -13,7 +13,7 @@ import (
 	"github.com/drover-dev/drover/internal/apis/volcano/flow"
 )
 
-// Observed is everything one decision may look at. Decide never modifies it.
+// Observed is the input of one decision. Decide does not modify it.
 type Observed struct {
 	Flow *flow.JobFlow
 	// Templates are those of the flow's namespace, by name; of those that no entry names there may be any or none.
@@ -24,20 +24,20 @@ type Observed struct {
 	Gone map[string]*batch.Job
 	// Pods are those of the Jobs that AskedJobs names, by the name of the Job.
 	Pods map[string][]*corev1.Pod
-	// Answers are to the questions of the plan before, if the controller has just asked them.
+	// Answers are the results of the probes that the previous plan requested.
 	Answers map[Question]bool
 	Now     time.Time
 }
 
-// Plan is what to do for a JobFlow. The controller asks, and decides again with the answers if there was something to ask; else it
-// creates, stores and deletes, in this order.
+// Plan is the next step for a JobFlow. If it has probes, the controller runs them and decides again. Otherwise it creates Jobs, writes
+// the status and deletes Jobs, in this order.
 type Plan struct {
 	Ask    []Question
 	Create []*batch.Job
 	Status *flow.JobFlowStatus // nil: leave it as it is
 	Delete []JobKey
-	Events []Event       // told in any case; those that are told already need not be told again
-	After  time.Duration // look again after this long; 0: at the next event
+	Events []Event       // repeated in every plan while they apply
+	After  time.Duration // longest time until the next sync; 0 means at the next event
 	// Entries are the entries of the flow in their order, each name once: what the Job of each is at, and what it waits for.
 	Entries []Entry
 	Because []string // one line a choice
@@ -54,25 +54,25 @@ type Entry struct {
 	Waits string // why there is none yet
 }
 
-// JobKey names one Job and no other of its name.
+// JobKey identifies a Job.
 type JobKey struct {
 	Name string
 	UID  types.UID
 }
 
-// Question is put to a pod: whether it answers a request, or takes connections.
+// Question is an HTTP or TCP probe of one pod.
 type Question struct {
 	Pod     string
 	UID     types.UID
 	Address string // of the pod
 	Port    int
-	// HTTP asks for Path with a GET and takes every answer from 200 to 399 for yes; without it, a connection is enough.
+	// HTTP sends a GET for Path and accepts status 200 to 399. Otherwise a TCP connection is enough.
 	HTTP                    bool
 	Path                    string
 	HeaderName, HeaderValue string // "": none
 }
 
-// Event is told on the JobFlow.
+// Event is a Kubernetes event on the JobFlow.
 type Event struct {
 	Type    string // corev1.EventTypeNormal or corev1.EventTypeWarning
 	Reason  string
@@ -90,12 +90,12 @@ const (
 	ReasonProbeNotPossible = "ProbeNotPossible"
 )
 
-// Created is told of a Job that was made.
+// Created returns the event for a created Job.
 func Created(job string) Event {
 	return Event{corev1.EventTypeNormal, ReasonCreated, "create a job named " + job + "!"}
 }
 
-// FailedCreate is told of a Job that could not be made.
+// FailedCreate returns the event for a rejected Job.
 func FailedCreate(job string, err error) Event {
 	return Event{corev1.EventTypeWarning, ReasonFailedCreate, "job " + job + " could not be created: " + err.Error()}
 }
@@ -113,8 +113,8 @@ func IsOwner(ref *metav1.OwnerReference) bool {
 	return ref != nil && ref.Kind == "JobFlow" && ref.APIVersion == flow.GroupVersion.String()
 }
 
-// isFailed reports whether a Job in that phase has failed for good.
+// isFailed reports whether p is a final, unsuccessful phase.
 func isFailed(p batch.JobPhase) bool { return p == batch.Failed || p == batch.Terminated }
 
-// isOver reports whether a Job in that phase has ended for good.
+// isOver reports whether p is a final phase.
 func isOver(p batch.JobPhase) bool { return p == batch.Completed || isFailed(p) }

@@ -547,6 +547,9 @@ func TestUnadmittedPodGroupsExplainTheWait(t *testing.T) {
 	waiting := func(reason string) func(*Observed) {
 		return func(o *Observed) {
 			o.Group.CreationTimestamp, o.Group.Status.Phase = metav1.NewTime(testNow), scheduling.GroupPending
+			if reason == gang.ReasonPreempted {
+				o.Group.Annotations[gang.PreemptedByKey] = "default/urgent"
+			}
 			if reason != "" {
 				o.Group.Status.Conditions = []scheduling.PodGroupCondition{{Type: scheduling.GroupUnschedulable, Status: corev1.ConditionTrue, Reason: reason}}
 			}

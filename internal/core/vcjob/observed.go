@@ -14,12 +14,12 @@ import (
 	"github.com/drover-dev/drover/internal/apis/volcano/scheduling"
 )
 
-// Observed is everything that one decision may look at. Decide changes nothing of it.
+// Observed is the input of one decision. Decide does not modify it.
 type Observed struct {
 	Job *batch.Job
 	// Pods are those that Job controls, by its UID, in any order.
 	Pods []*corev1.Pod
-	// Gone are pods that others have deleted and that nobody has acted upon yet.
+	// Gone are the evicted pods that are not handled yet.
 	Gone []Gone
 	// Group is the Job's PodGroup; nil: there is none.
 	Group *scheduling.PodGroup
@@ -31,18 +31,16 @@ type Observed struct {
 	Prepared bool
 	// Dropped says that the objects of the plugins are known to be gone.
 	Dropped bool
-	// Taken are names of pods that others have, such as pods of an earlier Job of this name.
+	// Taken are pod names that other owners use, such as an earlier Job of this name.
 	Taken map[string]bool
-	// Refusal is why the last attempt to make something was refused, and RefusedFor the reason in a word; "": it was not.
+	// Refusal and RefusedFor are the message and reason of the last rejected or postponed creation, or "".
 	Refusal, RefusedFor string
-	// Native is the PodGroup of Kubernetes by which its scheduler knows the pods of this round; nil: there is none.
+	// Native is the Kubernetes PodGroup for this version of the Job, or nil.
 	Native *schedulingv1beta1.PodGroup
 	// QueueMissing says that there is no queue of the name that Job gives.
 	QueueMissing bool
 	// QueueClosed says that the queue takes no Jobs now.
 	QueueClosed bool
-	// QueueFree says that nobody needs to admit the PodGroup: we would, and the queue has no limits.
-	QueueFree bool
 	// Forward says that the Job's queue has other clusters.
 	Forward bool
 	// Priorities are the values of priority classes, by name.
@@ -51,37 +49,36 @@ type Observed struct {
 	Options    Options
 }
 
-// Options bound single decisions, as values.
+// Options configure decisions.
 type Options struct {
-	// Own says that PodGroups are admitted by package gang, and not by a scheduler of Volcano.
+	// Own means that Drover admits PodGroups, not Volcano's scheduler.
 	Own bool
-	// Native says that kube-scheduler places pods together that belong together.
+	// Native means that kube-scheduler does the gang scheduling.
 	Native bool
-	// MaxPerStep bounds how many pods one plan makes.
+	// MaxPerStep limits the pods that one plan creates.
 	MaxPerStep int
 	// MaxPendingPods limits the pending pods of one Job, but never below its minAvailable; 0 means no limit.
 	MaxPendingPods int
 }
 
-// DefaultOptions returns what is good for every cluster with a scheduler of Volcano.
+// DefaultOptions returns the options for a cluster with Volcano's scheduler.
 func DefaultOptions() Options { return Options{MaxPerStep: 500} }
 
-// Gone is a pod that others have deleted.
+// Gone is an evicted pod: one that was deleted, but not by the controller.
 type Gone struct {
 	Task    string
 	Index   int
-	Version int32 // of the Job when the pod was made
+	Version int32 // of the Job when the pod was created
 	At      time.Time
 }
 
-// Plan is one step. The caller carries it out in the order of the fields, and what belongs to a status that must be stored first
-// only after it was stored.
+// Plan is one step. The caller executes it in the order of the fields.
 type Plan struct {
 	// Mark are pods that are to be marked as about to be deleted, before anything else.
 	Mark []Mark
 	// Status is the new status; nil: it stays.
 	Status *batch.JobStatus
-	// Now says that Status must be stored before what follows is done; otherwise it may wait a little for more to change.
+	// Now means that Status must be stored before the rest is executed. Otherwise it may be coalesced with later changes.
 	Now bool
 	// AllStarted means that Status is the first to show every pod as started, so it must not be delayed.
 	AllStarted bool
@@ -91,33 +88,33 @@ type Plan struct {
 	Delete []Deletion
 	// DropGroup is a PodGroup to be deleted.
 	DropGroup *scheduling.PodGroup
-	// DropObjects has the objects of the plugins deleted, as Objects names them.
+	// DropObjects deletes the plugin objects; see Objects.
 	DropObjects bool
-	// Prepare has claims and objects of plugins made, as Claims and Objects name them.
+	// Prepare creates the claims and plugin objects; see Claims and Objects.
 	Prepare bool
-	// Group is the PodGroup to be made, or stored in the place of the one with its resource version.
+	// Group is the PodGroup to create or, if it has a resource version, to update.
 	Group *scheduling.PodGroup
-	// Native is the PodGroup of Kubernetes to be made, or stored in the place of the one with its resource version.
+	// Native is the Kubernetes PodGroup to create or, if it has a resource version, to update.
 	Native *schedulingv1beta1.PodGroup
-	// Create are pods to be made.
+	// Create are the pods to create.
 	Create []Creation
-	// Events are told once Status is stored.
+	// Events are emitted once Status is stored.
 	Events []Event
-	// Delayed are actions that wait for their time, the next first.
+	// Delayed are the actions whose policy timeout is running, earliest first.
 	Delayed []Delayed
-	// After says when to look again at the latest, should nothing happen; 0: when something happens.
+	// After is the longest time until the next sync; 0 means at the next event.
 	After time.Duration
 	// ActedOnGroup says that Group being Unknown was acted upon.
 	ActedOnGroup bool
 	// ActedOn are those of Gone for which everything is done that a policy asks for, once Status is stored.
 	ActedOn []Gone
-	// Over says that the Job has ended and nothing is left to do.
+	// Over means that the Job is finished and cleaned up.
 	Over bool
 	// Because says why, a line for each choice.
 	Because []string
 }
 
-// PodKey names one pod and no other of its name.
+// PodKey identifies a pod.
 type PodKey struct {
 	Name string
 	UID  types.UID
@@ -136,7 +133,7 @@ type Deletion struct {
 	Marked bool // it is marked already
 }
 
-// Creation is a pod to be made.
+// Creation is a pod to create.
 type Creation struct {
 	Task  int // position of the task
 	Index int
@@ -150,7 +147,7 @@ type Creation struct {
 // Event is a Kubernetes event on the Job.
 type Event struct{ Type, Reason, Message string }
 
-// Delayed is an action that waits for its time.
+// Delayed is an action whose policy timeout is running.
 type Delayed struct {
 	Event  batch.Event
 	Action batch.Action
@@ -159,7 +156,7 @@ type Delayed struct {
 	Due    time.Time
 }
 
-// Reasons of events, as Volcano's users know them.
+// Event reasons, as in Volcano.
 const (
 	ReasonExecuteAction   = "ExecuteAction"
 	ReasonCommandIssued   = "CommandIssued"
@@ -182,15 +179,15 @@ const (
 	reasonResumed      = "Resumed" // in the status of a Job whose resumption was free
 )
 
-// Annotations of our own.
+// Annotations that Drover sets.
 const (
 	// RestartKey is on pods that a restart of less than the whole Job deletes: "<status.retryCount after it>/<pod, task or
 	// partition>". It goes with batch.OutOfSyncKey.
 	RestartKey = "drover.dev/restart"
 	// EvictedKey is on a pod that replaces one which others have deleted: when that was.
 	EvictedKey = "drover.dev/replaces-evicted-at"
-	// FreeKey, "true" on a Command ResumeJob, has it take no retry, and failed pods made again.
+	// FreeKey, "true" on a ResumeJob Command, recreates failed pods and does not count towards maxRetry.
 	FreeKey = "drover.dev/free"
-	// RoundKey is on PodGroups: the status.version of the Job that it was made for.
+	// RoundKey is on PodGroups: the Job's status.version when the PodGroup was created.
 	RoundKey = "drover.dev/job-version"
 )

@@ -83,7 +83,7 @@ type verdict struct {
 
 // verdict applies the rules of a running Job to the numbers of its pods; the first that holds decides.
 //
-// Source: Volcano, as specified in section 2.3 of its behaviour.
+// Source: the behaviour of Volcano's Job controller.
 func (t *turn) verdict() verdict {
 	s, all := t.status, total(t.spec)
 	needed := t.spec.MinSuccess

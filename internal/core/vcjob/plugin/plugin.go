@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package plugin holds what the plugins of Volcano Jobs add: edits to pods that are about to be made, and objects that a Job needs
-// beside its pods. A plugin is a value made from its arguments and the Job; it changes nothing but the pod it is handed.
+// Package plugin implements the plugins of Volcano Jobs. A plugin edits pods before they are created, and lists the other objects that
+// the Job needs. It is built from its arguments and the Job, and modifies only the pod that it is given.
 //
 // Start reading at Of and Plugin; a new plugin is a file and an entry in registry.
 package plugin

@@ -1,0 +1,65 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package jobflow
+
+import (
+	"maps"
+	"sync"
+	"time"
+
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/drover-dev/drover/internal/apis/volcano/batch"
+	"github.com/drover-dev/drover/internal/apis/volcano/flow"
+	"github.com/drover-dev/drover/internal/controller/reconcile"
+	"github.com/drover-dev/drover/internal/core/backoff"
+	"github.com/drover-dev/drover/internal/core/jobflow"
+)
+
+// flowState is what the controller remembers about one JobFlow between syncs. After a restart, all but the last state of deleted Jobs
+// is rebuilt from the API server.
+type flowState struct {
+	flow reconcile.Overlay[*flow.JobFlow]
+
+	mu           sync.Mutex
+	gone         map[string]*batch.Job // deleted Jobs by name, until the stored status includes their last state
+	replacements backoff.Replacements
+
+	// Only the worker that syncs the JobFlow uses the remaining fields.
+
+	created map[string]*batch.Job // by name: Jobs that the cache may not hold yet
+	cached  map[string]*batch.Job // by name: the flow's Jobs as last read from the cache
+	deleted map[types.UID]bool    // Jobs that the controller has deleted
+	emitted map[jobflow.Event]bool
+}
+
+func newFlowState() *flowState {
+	return &flowState{
+		gone: map[string]*batch.Job{}, created: map[string]*batch.Job{}, cached: map[string]*batch.Job{},
+		deleted: map[types.UID]bool{}, emitted: map[jobflow.Event]bool{},
+	}
+}
+
+func (s *flowState) noteGone(j *batch.Job, now time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.gone[j.Name] = j
+	s.replacements.Observe(j.Name, j.CreationTimestamp.Time, now)
+}
+
+func (s *flowState) goneJobs() map[string]*batch.Job {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return maps.Clone(s.gone)
+}
+
+// forgetGone drops the deleted Jobs that the stored status now accounts for.
+func (s *flowState) forgetGone(known map[string]*batch.Job) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for name, j := range known {
+		if s.gone[name] == j {
+			delete(s.gone, name)
+		}
+	}
+}

@@ -1,0 +1,197 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package vcjob
+
+import (
+	"slices"
+	"strconv"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	schedulingv1 "k8s.io/api/scheduling/v1"
+	schedulingv1beta1 "k8s.io/api/scheduling/v1beta1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/drover-dev/drover/internal/apis/volcano/scheduling"
+	"github.com/drover-dev/drover/internal/controller/informers"
+	"github.com/drover-dev/drover/internal/controller/reconcile"
+	"github.com/drover-dev/drover/internal/core/vcjob"
+)
+
+// observe collects the input of the next decision.
+func (s *jobSync) observe() (vcjob.Observed, error) {
+	c, now := s.c, s.c.clock.Now()
+	pods, err := s.pods(now)
+	if err != nil {
+		return vcjob.Observed{}, err
+	}
+	commands, err := c.commandsOf(s.key)
+	if err != nil {
+		return vcjob.Observed{}, err
+	}
+	for name, version := range s.state.taken {
+		if s.isFree(name, version) {
+			delete(s.state.taken, name)
+		}
+	}
+	o := vcjob.Observed{
+		Job: s.job, Pods: pods, Gone: slices.Clone(s.state.gone), Group: s.group(), Native: s.native(), GroupUnknownSince: s.state.groupUnknownSince(), Commands: s.state.commandsLeft(commands),
+		Prepared: s.state.prepared == s.generation(), Dropped: s.state.dropped, Taken: s.state.takenNames(),
+		Refusal: s.state.rejection, RefusedFor: s.state.rejectionReason, Priorities: s.priorities(), Now: now, Options: c.cfg.Options,
+	}
+	if name := s.job.Spec.Queue; name != "" {
+		found, exists, err := c.queues.GetByKey(name)
+		o.QueueMissing = err == nil && !exists
+		if exists {
+			q := found.(*scheduling.Queue)
+			o.Forward, o.QueueClosed = len(q.Spec.ExtendClusters) > 0, !queue.TakesJobs(q)
+		}
+	}
+	s.state.mu.Lock()
+	s.state.lastSync, s.state.pods = now, len(pods)
+	s.state.mu.Unlock()
+	return o, nil
+}
+
+// isFree reports whether the pod that had a name at that version is gone, as far as the cache knows.
+func (s *jobSync) isFree(name, version string) bool {
+	seen := informers.SeenVersion(s.c.pods, s.job.Namespace)
+	if _, exists, err := s.c.pods.GetByKey(s.job.Namespace + "/" + name); err != nil || exists {
+		return false
+	}
+	cmp, err := resourceversion.CompareResourceVersion(seen, version)
+	return err != nil || cmp >= 0
+}
+
+// pods returns the Job's pods as the cache and our own writes have them.
+func (s *jobSync) pods(now time.Time) ([]*corev1.Pod, error) {
+	seen := informers.SeenVersion(s.c.pods, s.job.Namespace) // read first, so that a pod that is added in between does not look deleted
+	pods, err := s.c.podsOf(s.job)
+	if err != nil {
+		return nil, err
+	}
+	s.noteGone(pods, now)
+	present := make(map[types.UID]bool, len(s.state.marked)+len(s.state.deleting))
+	for i, p := range pods {
+		delete(s.state.created, p.UID)
+		if len(s.state.marked)+len(s.state.deleting) > 0 {
+			present[p.UID] = true
+			pods[i] = s.state.withOverlay(p, now)
+		}
+	}
+	for id, p := range s.state.created {
+		if informers.IsKnown(p, seen) {
+			delete(s.state.created, id) // gone before it was seen
+			s.state.noteGonePod(p, now)
+			continue
+		}
+		present[id] = true
+		pods = append(pods, s.state.withOverlay(p, now))
+	}
+	for id := range s.state.deleting {
+		if !present[id] {
+			delete(s.state.deleting, id)
+		}
+	}
+	for id := range s.state.marked {
+		if !present[id] {
+			delete(s.state.marked, id)
+		}
+	}
+	return pods, nil
+}
+
+// noteGone records the pods that left the cache since the last sync. It does not rely on delete events, which lag: a pod would be
+// recreated before its eviction is known.
+func (s *jobSync) noteGone(pods []*corev1.Pod, now time.Time) {
+	known := s.state.known
+	for _, p := range pods {
+		known[p.UID] = p
+	}
+	if len(known) == len(pods) {
+		return
+	}
+	present := make(map[types.UID]bool, len(pods))
+	for _, p := range pods {
+		present[p.UID] = true
+	}
+	for id, p := range known {
+		if present[id] {
+			continue
+		}
+		delete(known, id)
+		if o, exists, err := s.c.pods.Get(p); err == nil && exists && o.(*corev1.Pod).UID == id {
+			continue // its owner has changed
+		}
+		s.state.noteGonePod(p, now)
+	}
+}
+
+// group returns the PodGroup as the cache and our own writes have it; nil: there is none.
+func (s *jobSync) group() *scheduling.PodGroup {
+	seen := informers.SeenVersion(s.c.groups, s.job.Namespace)
+	var cached *scheduling.PodGroup
+	for _, name := range []string{vcjob.GroupName(s.job), s.job.Name} { // older Volcano versions use the second name
+		o, exists, err := s.c.groups.GetByKey(s.job.Namespace + "/" + name)
+		if err == nil && exists && metav1.IsControlledBy(o.(*scheduling.PodGroup), s.job) {
+			cached = o.(*scheduling.PodGroup)
+			break
+		}
+	}
+	if cached != nil && cached.UID == s.state.groupGone {
+		cached = nil
+	}
+	return newest(&s.state.group, cached, seen)
+}
+
+// native returns the newest known Kubernetes PodGroup for this version of the Job, or nil.
+func (s *jobSync) native() *schedulingv1beta1.PodGroup {
+	if s.c.natives == nil {
+		return nil
+	}
+	seen := informers.SeenVersion(s.c.natives, s.job.Namespace)
+	name := vcjob.NativeName(s.job)
+	if own := s.state.native.Newest(nil); own != nil && own.Name != name {
+		s.state.native.Reset()
+	}
+	var cached *schedulingv1beta1.PodGroup
+	if o, exists, err := s.c.natives.GetByKey(s.job.Namespace + "/" + name); err == nil && exists {
+		cached = o.(*schedulingv1beta1.PodGroup)
+	}
+	return newest(&s.state.native, cached, seen)
+}
+
+// newest is Overlay.Newest for an object that may have been deleted: the cache has passed the version seen, yet does not hold it.
+func newest[T reconcile.Object](overlay *reconcile.Overlay[T], cached T, seen string) T {
+	var none T
+	object := overlay.Newest(cached)
+	if cached == none && object != none && informers.IsKnown(object, seen) {
+		overlay.Reset()
+		return none
+	}
+	return object
+}
+
+// generation returns the generation of the spec from which claims and plugin objects derive.
+func (s *jobSync) generation() string {
+	return strconv.FormatInt(s.job.Generation, 10)
+}
+
+// priorities returns the values of the priority classes that the Job's templates name.
+func (s *jobSync) priorities() map[string]int32 {
+	var values map[string]int32
+	for i := range s.job.Spec.Tasks {
+		name := s.job.Spec.Tasks[i].Template.Spec.PriorityClassName
+		if name == "" {
+			continue
+		}
+		if o, exists, err := s.c.priorities.GetByKey(name); err == nil && exists {
+			if values == nil {
+				values = map[string]int32{}
+			}
+			values[name] = o.(*schedulingv1.PriorityClass).Value
+		}
+	}
+	return values
+}

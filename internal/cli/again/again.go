@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package again has the commands that do a Job's work once more: all of it, or what has failed. Start reading at Run; what the new Job
-// looks like is decided by package job.
+// Package again implements the rerun and retry commands, which create a new workload from an old one. The core packages decide
+// what the new one runs. Start reading at Run.
 package again
 
 import (
@@ -48,14 +48,23 @@ func NewRetry(f *command.Factory, run func(context.Context, *Options) error) *co
 	o := &Options{Factory: f, Failed: true}
 	failed := false
 	cmd := newCommand(o, run, cobra.Command{
-		Use:   "retry JOB --failed",
-		Short: "Do what has failed of a Job again, as a new Job",
-		Long: `Make a new Job that does what an ended Job has not: of an Indexed Job the indexes that have not succeeded, under the same
-numbers; of another as many completions as are missing. The annotation ` + job.RetryOfAnnotation + ` links it to the old one, which stays.`,
+		Use:   "retry TARGET --failed",
+		Short: "Run the failed part of a Job, Volcano Job or JobFlow again",
+		Long: `Create a new workload that runs what a finished one did not complete. The old one is kept, and the annotation
+` + job.RetryOfAnnotation + ` names it. TARGET is NAME, job/NAME, vcjob/NAME or jobflow/NAME.
+
+  Indexed Job   runs the indexes that did not succeed, under the same numbers; its status lists the others as completed
+  other Job     runs the missing completions
+  Volcano Job   runs all pods of each task in which a pod did not succeed, with the old Job's volume claims;
+                with the svc plugin or a TaskCompleted policy the tasks cooperate, so all of them run
+  JobFlow       resumes at the failed steps, with the current JobTemplates; no step may still be running`,
 		Example: `  # Run the failed indexes of a Job again, and wait
-  drover retry render --failed --wait`,
+  drover retry render --failed --wait
+
+  # Resume a flow at its failed step
+  drover retry jobflow/nightly --failed`,
 	})
-	cmd.Flags().BoolVar(&failed, "failed", false, `do only what has failed (required: "drover rerun" does everything)`)
+	cmd.Flags().BoolVar(&failed, "failed", false, `run only the failed part (required; "drover rerun" runs everything)`)
 	parse := cmd.Args
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		if err := parse(cmd, args); err != nil {
@@ -72,18 +81,19 @@ numbers; of another as many completions as are missing. The annotation ` + job.R
 // NewRerun returns the rerun command, which calls run with its options.
 func NewRerun(f *command.Factory, run func(context.Context, *Options) error) *cobra.Command {
 	return newCommand(&Options{Factory: f}, run, cobra.Command{
-		Use:   "rerun JOB",
-		Short: "Do all of a Job's work again, as a new Job",
-		Long: `Make a new Job that is like an old one, whether that has ended or not. The annotation ` + job.RerunOfAnnotation + ` links it to the
-old one, which stays.`,
-		Example: `  # Run a Job once more, and see what it prints
+		Use:   "rerun TARGET",
+		Short: "Run a Job, Volcano Job or JobFlow again from the start",
+		Long: `Create a copy of a workload, finished or not. The old one is kept, and the annotation ` + job.RerunOfAnnotation + `
+names it. TARGET is NAME, job/NAME, vcjob/NAME or jobflow/NAME. A Volcano Job gets new claims for its volumeClaim
+templates.`,
+		Example: `  # Run a Job again and follow its logs
   drover rerun render --logs`,
 	})
 }
 
 func newCommand(o *Options, run func(context.Context, *Options) error, c cobra.Command) *cobra.Command {
 	cmd := &c
-	cmd.Long += "\n\nWithout --wait the command returns as soon as the new Job is accepted; with it, and with --logs, the exit code is that of \"drover wait\".\n\n" +
+	cmd.Long += "\n\nWithout --wait the command returns once the workload is created. With --wait or --logs, it exits like \"drover wait\".\n\n" +
 		command.ExitCodesHelp()
 	cmd.ValidArgsFunction = pick.Complete(o.Factory)
 	o.Output = printer.NewFlags(false)
@@ -101,10 +111,10 @@ func newCommand(o *Options, run func(context.Context, *Options) error, c cobra.C
 	}
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return run(cmd.Context(), o) }
 	flags := cmd.Flags()
-	flags.StringVar(&o.Name, "name", "", "name of the new Job (default: that of the old one with a number)")
-	flags.BoolVar(&o.Wait, "wait", false, "wait until the new Job has ended; the exit code tells how")
-	flags.DurationVar(&o.Timeout, "timeout", 0, "give up waiting after this long (default: never)")
-	flags.BoolVar(&o.Logs, "logs", false, "show what the pods print, until the Job has ended; implies --wait")
+	flags.StringVar(&o.Name, "name", "", "name of the new workload (default: the old name with a numbered suffix)")
+	flags.BoolVar(&o.Wait, "wait", false, "wait for the new workload to finish and exit with its result")
+	flags.DurationVar(&o.Timeout, "timeout", 0, "maximum time to wait (default: no limit)")
+	flags.BoolVar(&o.Logs, "logs", false, "follow the logs of all pods; implies --wait")
 	o.Output.AddFlags(cmd)
 	return cmd
 }

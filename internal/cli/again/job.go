@@ -49,7 +49,7 @@ func (o *Options) createJob(ctx context.Context, client kubernetes.Interface, r 
 	if err == nil {
 		return started, nil
 	}
-	err = fmt.Errorf("noting in job %q what is done already: %w", made.Name, err)
+	err = fmt.Errorf("recording the completed indexes of job %q: %w", made.Name, err)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), removeWithin)
 	defer cancel()
 	if removal := jobs.Delete(ctx, made.Name, metav1.DeleteOptions{Preconditions: metav1.NewUIDPreconditions(string(made.UID))}); removal != nil {

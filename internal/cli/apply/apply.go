@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package apply is the command that creates and changes objects from manifests. It is kubectl's apply, aimed at the same
-// cluster as all other commands. Start reading at Run.
+// Package apply implements the apply command on top of kubectl apply. Start reading at Run.
 package apply
 
 import (
@@ -37,11 +36,11 @@ func NewCommand(f *command.Factory, run func(context.Context, *Options) error) *
 	o := &Options{Factory: f, Flags: kubectlapply.NewApplyFlags(f.Streams)}
 	cmd := &cobra.Command{
 		Use:   "apply -f FILE | -k DIRECTORY",
-		Short: "Create and change objects from manifests",
-		Long: `Create the objects of manifests, or change those that exist to what the manifests say.
+		Short: "Create or update objects from manifests",
+		Long: `Create or update the objects in manifests.
 
-FILE is a file, a directory (with -R also those below it), a URL, or - for standard input.
-This is kubectl's apply with all its flags: client-side by default, --server-side on request.
+FILE is a file, a directory (recursively with -R), a URL, or - for standard input.
+This is kubectl apply with all its flags: client-side by default, or --server-side.
 
 ` + command.ExitCodesHelp(command.ExitOK, command.ExitFailed, command.ExitUsage, command.ExitUnreachable),
 		Example: `  # Apply a manifest, a directory and what another program prints
@@ -50,7 +49,7 @@ This is kubectl's apply with all its flags: client-side by default, --server-sid
   generate-jobs | drover apply -f -`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				return command.Usagef("apply takes no arguments, but there is %q: write -f %s", args[0], args[0])
+				return command.Usagef("apply takes no arguments, got %q: write -f %s", args[0], args[0])
 			}
 			return nil
 		},
@@ -65,7 +64,7 @@ This is kubectl's apply with all its flags: client-side by default, --server-sid
 func Run(_ context.Context, o *Options) error {
 	files := o.Flags.DeleteFlags.FileNameFlags
 	if len(*files.Filenames) == 0 && *files.Kustomize == "" {
-		return command.Usagef("apply what? Give -f FILE or -k DIRECTORY")
+		return command.Usagef("specify -f FILE or -k DIRECTORY")
 	}
 	cluster, err := o.Factory.Cluster()
 	if err != nil {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package cancel is the command that ends work for good. Start reading at Run.
+// Package cancel implements the cancel command, which terminates Volcano Jobs. Start reading at Run.
 package cancel
 
 import (
@@ -27,13 +27,14 @@ func NewCommand(f *command.Factory, run func(context.Context, *Options) error) *
 	o := &Options{Factory: f}
 	cmd := &cobra.Command{
 		Use:   "cancel TARGET...",
-		Short: "End Volcano Jobs for good; what they have done stays to be looked at",
-		Long: `End Volcano Jobs for good. Their pods that have not ended are deleted; those that have stay, with their logs.
+		Short: "Terminate Volcano Jobs",
+		Long: `Terminate Volcano Jobs with a TerminateJob Command. They cannot be resumed. Unfinished pods are deleted; finished pods
+and their logs are kept.
 
-A target is vcjob/NAME. Other work is ended by "drover delete".
+TARGET is vcjob/NAME. To stop other workloads, use "drover delete".
 
 ` + command.ExitCodesHelp(command.ExitOK, command.ExitFailed, command.ExitDeleted, command.ExitUsage, command.ExitUnreachable),
-		Example: `  # End one Job
+		Example: `  # Terminate one Job
   drover cancel vcjob/train`,
 		ValidArgsFunction: pick.CompleteTyped(f, workload.VCJob),
 		Args:              func(_ *cobra.Command, args []string) error { return o.Pick.Parse(args) },

@@ -96,49 +96,49 @@ func TestPrint(t *testing.T) {
 		"no plane": {
 			&target.NoPlaneError{DataDir: "/d", Err: fs.ErrNotExist},
 			target.Target{},
-			"Error: no plane is running with data directory /d\nTry: drover up   # starts a plane there\nTry: --kubeconfig FILE or --context NAME, for another cluster\n",
+			"Error: no cluster is running with data directory /d\nTry: drover up   # starts a standalone cluster\nTry: --kubeconfig FILE or --context NAME, for another cluster\n",
 			command.ExitUnreachable,
 		},
 		"no plane in a directory that was named": {
 			fmt.Errorf("listing jobs: %w", &target.NoPlaneError{DataDir: "/d", Err: fs.ErrNotExist}),
 			target.Target{DataDir: "/d"},
-			"Error: listing jobs: no plane is running with data directory /d\nTry: drover up --data-dir /d   # starts a plane there\nTry: --kubeconfig FILE or --context NAME, for another cluster\n",
+			"Error: listing jobs: no cluster is running with data directory /d\nTry: drover up --data-dir /d   # starts a standalone cluster\nTry: --kubeconfig FILE or --context NAME, for another cluster\n",
 			command.ExitUnreachable,
 		},
 		"somebody else's plane": {
 			&target.NoPlaneError{DataDir: "/d", Err: fs.ErrPermission},
 			target.Target{},
-			"Error: the plane with data directory /d belongs to another user\nTry: the same command as the user who started the plane, or your own plane: drover up --data-dir DIR\n",
+			"Error: the cluster with data directory /d belongs to another user\nTry: the same command as the user who started the cluster, or start your own: drover up --data-dir DIR\n",
 			command.ExitUnreachable,
 		},
 		"a plane that has stopped": {
 			&command.Error{Doing: "listing jobs", Err: refused()},
 			target.Target{DataDir: "/d"},
-			"Error: listing jobs: the plane with data directory /d does not run any more\nTry: drover up --data-dir /d   # starts a plane there\nTry: --kubeconfig FILE or --context NAME, for another cluster\n",
+			"Error: listing jobs: the cluster with data directory /d is no longer running\nTry: drover up --data-dir /d   # starts a standalone cluster\nTry: --kubeconfig FILE or --context NAME, for another cluster\n",
 			command.ExitUnreachable,
 		},
 		"another cluster that does not answer": {
 			refused(),
 			target.Target{Kubeconfig: "k"},
-			"Error: nobody listens on 127.0.0.1:1\nTry: drover kubectl --kubeconfig FILE cluster-info, or another --kubeconfig or --context\n",
+			"Error: connection refused by 127.0.0.1:1\nTry: drover kubectl --kubeconfig FILE cluster-info, or another --kubeconfig or --context\n",
 			command.ExitUnreachable,
 		},
 		"a stranger at the plane's address": {
 			&url.Error{Op: "Get", URL: "https://127.0.0.1:1", Err: x509.UnknownAuthorityError{}},
 			target.Target{Kubeconfig: "k"},
-			"Error: the server is not the one that the kubeconfig is for: x509: certificate signed by unknown authority\nTry: drover kubectl --kubeconfig FILE cluster-info, or another --kubeconfig or --context\n",
+			"Error: the server certificate is not signed by the kubeconfig's CA: x509: certificate signed by unknown authority\nTry: drover kubectl --kubeconfig FILE cluster-info, or another --kubeconfig or --context\n",
 			command.ExitUnreachable,
 		},
 		"a host that does not exist": {
 			&url.Error{Op: "Get", URL: "https://nowhere", Err: &net.DNSError{Err: "no such host", Name: "nowhere"}},
 			target.Target{Kubeconfig: "k"},
-			"Error: there is no host \"nowhere\"\nTry: drover kubectl --kubeconfig FILE cluster-info, or another --kubeconfig or --context\n",
+			"Error: cannot resolve host \"nowhere\"\nTry: drover kubectl --kubeconfig FILE cluster-info, or another --kubeconfig or --context\n",
 			command.ExitUnreachable,
 		},
 		"something that is not allowed": {
 			fmt.Errorf("listing jobs: %w", apierrors.NewForbidden(jobs, "", errors.New("not yours"))),
 			target.Target{},
-			"Error: listing jobs: jobs.batch is forbidden: not yours\nTry: drover kubectl auth can-i --list   # shows what you may do in the namespace\n",
+			"Error: listing jobs: jobs.batch is forbidden: not yours\nTry: drover kubectl auth can-i --list   # lists your permissions in the namespace\n",
 			command.ExitFailed,
 		},
 		"flags that contradict each other": {
@@ -168,7 +168,7 @@ func TestPrint(t *testing.T) {
 	}
 }
 
-// "drover apply -f http://127.0.0.1:1/x.yaml" said that the plane does not run any more.
+// "drover apply -f http://127.0.0.1:1/x.yaml" said that the plane is no longer running.
 func TestAnotherServerThatIsDownIsNotTheCluster(t *testing.T) {
 	kubeconfig := filepath.Join(t.TempDir(), "kubeconfig")
 	config := clientcmdapi.NewConfig()
@@ -192,7 +192,7 @@ func TestAnotherServerThatIsDownIsNotTheCluster(t *testing.T) {
 }
 
 func TestExitCodesHelp(t *testing.T) {
-	want := "Exit codes:\n    0  done; what was awaited succeeded\n  124  the timeout passed first\n"
+	want := "Exit codes:\n    0  success\n  124  timed out\n"
 	if got := command.ExitCodesHelp(command.ExitTimeout, command.ExitOK); got != want {
 		t.Errorf("help\n%swant\n%s", got, want)
 	}

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package command holds what every command of the drover binary shares: the Factory with its streams, clock and clients,
-// the exit codes, and errors that say what to try next. It knows no particular command and never ends the process.
-// Start reading at Factory.
+// Package command provides what all commands share: the Factory with streams, clock and clients, the exit codes, and errors
+// with suggested next steps. It never exits the process. Start reading at Factory.
 package command
 
 import (
@@ -18,12 +17,12 @@ type ExitCode int
 
 // The exit codes of every command but kubectl, whose own are passed on.
 const (
-	ExitOK          ExitCode = 0   // done; what was awaited succeeded
-	ExitFailed      ExitCode = 1   // the command could not do its work, or what was awaited failed
-	ExitStopped     ExitCode = 2   // what was awaited is suspended or cancelled and will not go on by itself
-	ExitDeleted     ExitCode = 3   // what was awaited was deleted, or is not there
-	ExitUsage       ExitCode = 64  // the command line is wrong; nothing was done
-	ExitUnreachable ExitCode = 69  // no plane is running there, or the cluster does not answer
+	ExitOK          ExitCode = 0   // success
+	ExitFailed      ExitCode = 1   // the command or the awaited workload failed
+	ExitStopped     ExitCode = 2   // the awaited workload is suspended or cancelled
+	ExitDeleted     ExitCode = 3   // the object was deleted or does not exist
+	ExitUsage       ExitCode = 64  // invalid arguments; nothing was changed
+	ExitUnreachable ExitCode = 69  // the cluster is not running or is unreachable
 	ExitTimeout     ExitCode = 124 // --timeout passed first
 	ExitInterrupted ExitCode = 130 // interrupted by Ctrl-C or SIGTERM
 )
@@ -33,13 +32,13 @@ var exitMeanings = []struct {
 	code    ExitCode
 	meaning string
 }{
-	{ExitOK, "done; what was awaited succeeded"},
-	{ExitFailed, "the command could not do its work, or what was awaited failed"},
-	{ExitStopped, "what was awaited is suspended or cancelled"},
-	{ExitDeleted, "what was awaited was deleted, or is not there"},
-	{ExitUsage, "the command line is wrong; nothing was done"},
-	{ExitUnreachable, "no plane is running there, or the cluster does not answer"},
-	{ExitTimeout, "the timeout passed first"},
+	{ExitOK, "success"},
+	{ExitFailed, "the command or the awaited workload failed"},
+	{ExitStopped, "the awaited workload is suspended or cancelled"},
+	{ExitDeleted, "the object was deleted or does not exist"},
+	{ExitUsage, "invalid arguments; nothing was changed"},
+	{ExitUnreachable, "the cluster is not running or is unreachable"},
+	{ExitTimeout, "timed out"},
 	{ExitInterrupted, "interrupted by Ctrl-C or SIGTERM"},
 }
 

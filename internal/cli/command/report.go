@@ -35,7 +35,7 @@ func Print(f *Factory, err error) {
 	text := Text(f, err)
 	if why := unreachable(f, err); why != "" && f.Target.IsPlane() && errors.Is(err, syscall.ECONNREFUSED) {
 		if dir, unknown := f.Target.PlaneDir(); unknown == nil { // left behind by one that was killed
-			text = strings.Replace(text, why, fmt.Sprintf("the plane with data directory %s does not run any more", dir), 1)
+			text = strings.Replace(text, why, fmt.Sprintf("the cluster with data directory %s is no longer running", dir), 1)
 		}
 	}
 	f.Printf("Error: %s\n", text)
@@ -59,7 +59,7 @@ func Text(f *Factory, err error) string {
 	return why
 }
 
-// Classify returns err with the exit code that it deserves: ExitUnreachable if no plane is running or the cluster does not
+// Classify returns err with the exit code that it deserves: ExitUnreachable if no cluster is running or the cluster does not
 // answer, ExitUsage if the choice of a cluster contradicts itself. Errors that carry a code keep it.
 func Classify(f *Factory, err error) error {
 	if err == nil || CodeOf(err) != ExitFailed {
@@ -96,7 +96,7 @@ func advice(f *Factory, err error) []string {
 	}
 	if noPlane, ok := errors.AsType[*target.NoPlaneError](err); ok {
 		if errors.Is(noPlane.Err, fs.ErrPermission) {
-			return []string{"the same command as the user who started the plane, or your own plane: drover up --data-dir DIR"}
+			return []string{"the same command as the user who started the cluster, or start your own: drover up --data-dir DIR"}
 		}
 		return startPlane(f)
 	}
@@ -106,7 +106,7 @@ func advice(f *Factory, err error) []string {
 	case unreachable(f, err) != "":
 		return []string{"drover kubectl --kubeconfig FILE cluster-info, or another --kubeconfig or --context"}
 	case apierrors.IsForbidden(err):
-		return []string{f.Line("kubectl auth can-i --list   # shows what you may do in the namespace")}
+		return []string{f.Line("kubectl auth can-i --list   # lists your permissions in the namespace")}
 	}
 	return nil
 }
@@ -114,7 +114,7 @@ func advice(f *Factory, err error) []string {
 func startPlane(f *Factory) []string {
 	there := target.Target{DataDir: f.Target.DataDir}
 	return []string{
-		strings.TrimSpace("drover up "+there.Flags()) + "   # starts a plane there",
+		strings.TrimSpace("drover up "+there.Flags()) + "   # starts a standalone cluster",
 		"--kubeconfig FILE or --context NAME, for another cluster",
 	}
 }
@@ -132,16 +132,16 @@ func unreachable(f *Factory, err error) string {
 	dns, isDNS := errors.AsType[*net.DNSError](err)
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED):
-		return fmt.Sprintf("nobody listens on %s", address)
+		return fmt.Sprintf("connection refused by %s", address)
 	case errors.Is(err, syscall.ENETUNREACH), errors.Is(err, syscall.EHOSTUNREACH):
-		return fmt.Sprintf("there is no way to %s", address)
+		return fmt.Sprintf("no route to %s", address)
 	case isUnknown:
-		return fmt.Sprintf("the server is not the one that the kubeconfig is for: %v", unknown)
+		return fmt.Sprintf("the server certificate is not signed by the kubeconfig's CA: %v", unknown)
 	case isDNS:
-		return fmt.Sprintf("there is no host %q", dns.Name)
+		return fmt.Sprintf("cannot resolve host %q", dns.Name)
 	}
 	if op, ok := errors.AsType[*net.OpError](err); ok && op.Timeout() && !errors.Is(err, context.DeadlineExceeded) {
-		return fmt.Sprintf("%s does not answer", address)
+		return fmt.Sprintf("connection to %s timed out", address)
 	}
 	return ""
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package delete is the command that deletes work together with its pods. Start reading at Run.
+// Package delete implements the delete command. Start reading at Run.
 package delete
 
 import (
@@ -54,7 +54,7 @@ func NewCommand(f *command.Factory, run func(context.Context, *Options) error) *
 	o := &Options{
 		Factory: f,
 		Files: &genericclioptions.FileNameFlags{
-			Usage:     "delete what a manifest names: FILE, DIRECTORY, URL, or - for standard input",
+			Usage:     "manifests of the objects to delete: FILE, DIRECTORY, URL, or - for standard input",
 			Filenames: &files, Kustomize: &kustomize, Recursive: &recursive,
 		},
 	}
@@ -62,11 +62,12 @@ func NewCommand(f *command.Factory, run func(context.Context, *Options) error) *
 	cmd := &cobra.Command{
 		Use:     "delete TARGET... | -f FILE | -k DIRECTORY",
 		Aliases: []string{"rm"},
-		Short:   "Delete work and its pods",
-		Long: `Delete work and its pods, and wait until it is gone.
+		Short:   "Delete workloads and their pods",
+		Long: `Delete workloads and their pods, and wait until the workloads are gone. With -f or -k, delete the objects in manifests,
+of any kind.
 
-A target is NAME or TYPE/NAME. --cascade says what becomes of the pods: "background" deletes them afterwards,
-"foreground" before, so that the work is gone last, and "orphan" leaves them.
+TARGET is NAME (a Job) or TYPE/NAME. With --cascade, "background" deletes the pods after the workload, "foreground"
+deletes them first, and "orphan" keeps them.
 
 ` + command.ExitCodesHelp(command.ExitOK, command.ExitFailed, command.ExitDeleted, command.ExitUsage, command.ExitUnreachable, command.ExitTimeout),
 		Example: `  # Delete a Job, and wait until its pods are gone too
@@ -78,13 +79,13 @@ A target is NAME or TYPE/NAME. --cascade says what becomes of the pods: "backgro
 		Args: func(_ *cobra.Command, args []string) error {
 			var known bool
 			if o.Cascade, known = cascades[cascade]; !known {
-				return command.Usagef("--cascade %q: known are background, foreground and orphan", cascade)
+				return command.Usagef("--cascade %q: must be one of background, foreground, orphan", cascade)
 			}
 			if !o.byManifest() {
 				return o.Pick.Parse(args)
 			}
 			if len(args) > 0 || o.Pick.All {
-				return command.Usagef("-f and -k name what to delete: leave out %s", strings.Join(append(slices.Clone(args), "--all")[:max(1, len(args))], " "))
+				return command.Usagef("-f and -k name what to delete: omit %s", strings.Join(append(slices.Clone(args), "--all")[:max(1, len(args))], " "))
 			}
 			return nil
 		},
@@ -92,10 +93,10 @@ A target is NAME or TYPE/NAME. --cascade says what becomes of the pods: "backgro
 	}
 	o.Pick.AddFlags(cmd)
 	o.Files.AddFlags(cmd.Flags())
-	cmd.Flags().StringVar(&cascade, "cascade", cascade, "what becomes of the pods: background, foreground or orphan")
+	cmd.Flags().StringVar(&cascade, "cascade", cascade, "deletion propagation policy: background, foreground or orphan")
 	cmd.Flags().BoolVar(&o.Wait, "wait", true, "wait until the object is gone")
-	cmd.Flags().DurationVar(&o.Timeout, "timeout", 0, "give up waiting after this long (default: never)")
-	cmd.Flags().BoolVar(&o.IgnoreNotFound, "ignore-not-found", false, "what is not there counts as deleted")
+	cmd.Flags().DurationVar(&o.Timeout, "timeout", 0, "maximum time to wait (default: no limit)")
+	cmd.Flags().BoolVar(&o.IgnoreNotFound, "ignore-not-found", false, "treat a missing object as deleted")
 	return cmd
 }
 
@@ -176,7 +177,7 @@ func (o *Options) delete(ctx context.Context, client workload.Client, ref worklo
 		return about.GetUID() != uid || e.Type == feed.Gone
 	})
 	if wait.TimedOut(waiting) {
-		err = fmt.Errorf("still there after %s", o.Timeout)
+		err = fmt.Errorf("still exists after %s", o.Timeout)
 		if len(finalizers) > 0 {
 			err = fmt.Errorf("%w, held by %s", err, strings.Join(finalizers, ", "))
 		}
@@ -226,7 +227,7 @@ func runManifest(o *Options) error {
 		WarningPrinter:    printers.NewWarningPrinter(f.Streams.ErrOut, printers.WarningPrinterOptions{Color: f.Colour(f.Streams.ErrOut)}),
 	}
 	if err := kubectl.DeleteResult(found); err != nil {
-		return &command.Error{Doing: "deleting what the manifests name", Err: err}
+		return &command.Error{Doing: "deleting the objects in the manifests", Err: err}
 	}
 	return nil
 }

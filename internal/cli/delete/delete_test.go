@@ -84,19 +84,19 @@ func TestRun(t *testing.T) {
 			deletions: []metav1.DeleteOptions{options(metav1.DeletePropagationBackground, ""), options(metav1.DeletePropagationBackground, "")},
 		},
 		"nothing named": {
-			err: "Error: which one? Give NAME or TYPE/NAME, --selector or --all\n", code: command.ExitUsage,
+			err: "Error: specify NAME or TYPE/NAME, --selector or --all\n", code: command.ExitUsage,
 		},
 		"an unknown cascade": {
 			args: []string{"pi", "--cascade=sideways"},
-			err:  "Error: --cascade \"sideways\": known are background, foreground and orphan\n", code: command.ExitUsage,
+			err:  "Error: --cascade \"sideways\": must be one of background, foreground, orphan\n", code: command.ExitUsage,
 		},
 		"a manifest and a name": {
 			args: []string{"pi", "-f", "x.yaml"},
-			err:  "Error: -f and -k name what to delete: leave out pi\n", code: command.ExitUsage,
+			err:  "Error: -f and -k name what to delete: omit pi\n", code: command.ExitUsage,
 		},
 		"a manifest and all": {
 			args: []string{"--all", "-f", "x.yaml"},
-			err:  "Error: -f and -k name what to delete: leave out --all\n", code: command.ExitUsage,
+			err:  "Error: -f and -k name what to delete: omit --all\n", code: command.ExitUsage,
 		},
 	}
 	for name, tc := range cases {
@@ -139,7 +139,7 @@ func TestRunSaysWhatHoldsAnObjectThatStays(t *testing.T) {
 		bench.Client.PrependReactor("delete", "jobs", func(clienttesting.Action) (bool, runtime.Object, error) { return true, nil, nil })
 		want := "-- standard output --\n-- standard error --\n" +
 			"waiting for job.batch/pi (Pending, 0/1 done), 2s so far\n" +
-			"Error: deleting job.batch/pi in namespace \"default\": still there after 5s, held by foregroundDeletion\n-- exit code 124 --\n"
+			"Error: deleting job.batch/pi in namespace \"default\": still exists after 5s, held by foregroundDeletion\n-- exit code 124 --\n"
 		if diff := cmp.Diff(want, bench.Transcript(<-execute(t.Context(), bench, "pi", "--timeout=5s"))); diff != "" {
 			t.Errorf("transcript (-want +got):\n%s", diff)
 		}

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package explain is the command that says why a Job is where it is, and what it waits for. It asks the same function that the
-// controller asks. Start reading at Run; Text, for Jobs of Volcano, and JobText, for those of Kubernetes, are pure.
+// Package explain implements the explain command. It reports a workload's state and next step, using the same decision
+// functions as the controllers. Start reading at Run.
 package explain
 
 import (
@@ -34,13 +34,15 @@ func NewCommand(f *command.Factory, run func(context.Context, *Options) error) *
 	o := &Options{Factory: f}
 	return &cobra.Command{
 		Use:   "explain job/NAME|vcjob/NAME|jobflow/NAME",
-		Short: "Say why a Job is where it is, and what it waits for",
-		Long: `Say why a Job is where it is: how many pods have failed and why the last one has, what the others wait for, and what the controller
-does next. Of a Volcano Job also which policy has fired on what, how often it was restarted, and which actions are due when.
+		Short: "Explain a workload's status and what it is waiting for",
+		Long: `Explain a workload's status: why pods failed or are pending, which requests were rejected, and what the controller
+does next. For a Volcano Job it also shows queue admission, preemption, restarts, the policy that fired and delayed
+actions. For a JobFlow it shows every step, and explains the Jobs that failed.
 
 ` + command.ExitCodesHelp(command.ExitOK, command.ExitFailed, command.ExitDeleted, command.ExitUsage, command.ExitUnreachable),
 		Example: `  drover explain job/pi
-  drover explain vcjob/train`,
+  drover explain vcjob/train
+  drover explain jobflow/nightly`,
 		Args: func(_ *cobra.Command, args []string) error {
 			ref, err := One(args)
 			o.Ref = ref
@@ -109,9 +111,9 @@ func whyPending(p *corev1.Pod) string {
 		return trouble
 	}
 	if p.Spec.NodeName != "" {
-		return "its containers are being made"
+		return "its containers are being created"
 	}
-	return "not placed on a node yet"
+	return "not scheduled yet"
 }
 
 // report is an explanation: a headline, followed by labelled lines.

@@ -62,9 +62,9 @@ func JobText(v JobView) string {
 	j := v.Job
 	sum := workload.SummarizeJob(j)
 	fmt.Fprintf(&b, "%s is %s", j.Name, sum.Status)
-	since, at := "begun", sum.Started
+	since, at := "started", sum.Started
 	if !sum.Ended.IsZero() {
-		since, at = "since it ended", sum.Ended
+		since, at = "finished", sum.Ended
 	}
 	if !at.IsZero() {
 		fmt.Fprintf(&b, ", %s at %s (%s ago)", since, at.UTC().Format(time.RFC3339), duration.HumanDuration(v.Now.Sub(at)))
@@ -183,11 +183,11 @@ func failures(v JobView) string {
 func next(v JobView) []string {
 	j := v.Job
 	if job.ManagedElsewhere(j, false) {
-		return []string{fmt.Sprintf("it is managed by %s, which alone can say", *j.Spec.ManagedBy)}
+		return []string{fmt.Sprintf("it is managed by %s, not by this controller", *j.Spec.ManagedBy)}
 	}
 	ledger, err := job.NewLedger(j)
 	if err != nil {
-		return []string{fmt.Sprintf("the controller cannot work on it: %v", err)}
+		return []string{fmt.Sprintf("the controller cannot reconcile it: %v", err)}
 	}
 	for _, p := range v.Pods {
 		ledger.Observe(p)

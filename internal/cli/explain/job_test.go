@@ -80,7 +80,7 @@ func TestExplainSaysWhyAJobIsWhereItIs(t *testing.T) {
 			explain.JobView{Job: retrying, Pods: []*corev1.Pod{
 				newPod(retrying, "j-a", corev1.PodFailed, ended(1, 40*time.Second)), newPod(retrying, "j-b", corev1.PodFailed, ended(3, 5*time.Second)),
 			}},
-			`j is Retrying, begun at 2026-03-01T11:59:00Z (60s ago)
+			`j is Retrying, started at 2026-03-01T11:59:00Z (60s ago)
   done      0/1
   pods      0 active (0 ready), 0 succeeded, 2 failed
   failures  2; the Job fails with more than 6
@@ -93,7 +93,7 @@ func TestExplainSaysWhyAJobIsWhereItIs(t *testing.T) {
 			explain.JobView{Job: waiting, Pods: []*corev1.Pod{newPod(waiting, "j-a", corev1.PodPending, func(p *corev1.Pod) {
 				p.Status.Conditions = []corev1.PodCondition{{Type: corev1.PodScheduled, Status: corev1.ConditionFalse, Message: "0/1 nodes are available: 1 Insufficient cpu."}}
 			})}},
-			`j is Starting, begun at 2026-03-01T11:59:00Z (60s ago)
+			`j is Starting, started at 2026-03-01T11:59:00Z (60s ago)
   done      0/1
   pods      1 active (0 ready), 0 succeeded, 0 failed
   failures  0; the Job fails with more than 6
@@ -105,7 +105,7 @@ func TestExplainSaysWhyAJobIsWhereItIs(t *testing.T) {
 			explain.JobView{Job: refused, Told: &corev1.Event{
 				Reason: "FailedCreate", Message: "Error creating: exceeded quota: q", LastTimestamp: at(8 * time.Second),
 			}},
-			`j is Waiting, begun at 2026-03-01T11:59:00Z (60s ago)
+			`j is Waiting, started at 2026-03-01T11:59:00Z (60s ago)
   done      0/1
   pods      0 active (0 ready), 0 succeeded, 0 failed
   failures  0; the Job fails with more than 6
@@ -122,7 +122,7 @@ func TestExplainSaysWhyAJobIsWhereItIs(t *testing.T) {
 					Type: batchv1.JobFailed, Status: corev1.ConditionTrue, Reason: "FailedIndexes", Message: "Job has failed indexes", LastTransitionTime: at(10 * time.Second),
 				}}
 			})},
-			`j is Failed: FailedIndexes, since it ended at 2026-03-01T11:59:50Z (10s ago)
+			`j is Failed: FailedIndexes, finished at 2026-03-01T11:59:50Z (10s ago)
   because   Job has failed indexes
   done      2/3
   pods      0 active (0 ready), 2 succeeded, 2 failed
@@ -137,7 +137,7 @@ func TestExplainSaysWhyAJobIsWhereItIs(t *testing.T) {
 				}
 				p.Status.InitContainerStatuses, p.Status.ContainerStatuses = stuck("ErrImagePull", "no such image"), stuck("PodInitializing", "")
 			})}},
-			`j is Starting, begun at 2026-03-01T11:59:00Z (60s ago)
+			`j is Starting, started at 2026-03-01T11:59:00Z (60s ago)
   done      0/1
   pods      1 active (0 ready), 0 succeeded, 0 failed
   failures  0; the Job fails with more than 6
@@ -152,7 +152,7 @@ func TestExplainSaysWhyAJobIsWhereItIs(t *testing.T) {
 					LastTerminationState: corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{ExitCode: 1, Reason: "Error"}},
 				}}
 			})}},
-			`j is Starting, begun at 2026-03-01T11:59:00Z (60s ago)
+			`j is Starting, started at 2026-03-01T11:59:00Z (60s ago)
   done      0/1
   pods      1 active (0 ready), 0 succeeded, 0 failed
   failures  0, and 2 restarts; the Job fails with more than 6, or with 6 restarts of its running pods
@@ -162,7 +162,7 @@ func TestExplainSaysWhyAJobIsWhereItIs(t *testing.T) {
 		},
 		"the failed pod was deleted": {
 			explain.JobView{Job: newJob(func(j *batchv1.Job) { j.Status.Failed = 2 })},
-			`j is Retrying, begun at 2026-03-01T11:59:00Z (60s ago)
+			`j is Retrying, started at 2026-03-01T11:59:00Z (60s ago)
   done      0/1
   pods      0 active (0 ready), 0 succeeded, 2 failed
   failures  2; the Job fails with more than 6
@@ -174,7 +174,7 @@ func TestExplainSaysWhyAJobIsWhereItIs(t *testing.T) {
 				ended(3, 5*time.Second)(p)
 				p.Status.ContainerStatuses[0].RestartCount = 1
 			})}},
-			`j is Failed: BackoffLimitExceeded, since it ended at 2026-03-01T11:59:55Z (5s ago)
+			`j is Failed: BackoffLimitExceeded, finished at 2026-03-01T11:59:55Z (5s ago)
   because   Job has reached the specified backoff limit
   done      0/1
   pods      0 active (0 ready), 0 succeeded, 1 failed
@@ -184,7 +184,7 @@ func TestExplainSaysWhyAJobIsWhereItIs(t *testing.T) {
 		},
 		"its only pod was deleted, and nobody knows of its restarts": {
 			explain.JobView{Job: limited},
-			`j is Failed: BackoffLimitExceeded, since it ended at 2026-03-01T11:59:55Z (5s ago)
+			`j is Failed: BackoffLimitExceeded, finished at 2026-03-01T11:59:55Z (5s ago)
   because   Job has reached the specified backoff limit
   done      0/1
   pods      0 active (0 ready), 0 succeeded, 1 failed
@@ -198,7 +198,7 @@ func TestExplainSaysWhyAJobIsWhereItIs(t *testing.T) {
 					{Name: "side", State: corev1.ContainerState{Running: &corev1.ContainerStateRunning{}}},
 				}
 			})}},
-			`j is Running, begun at 2026-03-01T11:59:00Z (60s ago)
+			`j is Running, started at 2026-03-01T11:59:00Z (60s ago)
   done      0/1
   pods      1 active (1 ready), 0 succeeded, 0 failed
   failures  0; the Job fails with more than 6
@@ -208,7 +208,7 @@ func TestExplainSaysWhyAJobIsWhereItIs(t *testing.T) {
 		},
 		"it is marked for Drover": {
 			explain.JobView{Job: newJob(func(j *batchv1.Job) { j.Spec.ManagedBy = new("drover.dev/job-controller") })},
-			`j is Waiting, begun at 2026-03-01T11:59:00Z (60s ago)
+			`j is Waiting, started at 2026-03-01T11:59:00Z (60s ago)
   done      0/1
   pods      0 active (0 ready), 0 succeeded, 0 failed
   failures  0; the Job fails with more than 6
@@ -217,11 +217,11 @@ func TestExplainSaysWhyAJobIsWhereItIs(t *testing.T) {
 		},
 		"somebody else manages it": {
 			explain.JobView{Job: newJob(func(j *batchv1.Job) { j.Spec.ManagedBy = new("example.com/queue") })},
-			`j is Waiting, begun at 2026-03-01T11:59:00Z (60s ago)
+			`j is Waiting, started at 2026-03-01T11:59:00Z (60s ago)
   done      0/1
   pods      0 active (0 ready), 0 succeeded, 0 failed
   failures  0; the Job fails with more than 6
-  now       it is managed by example.com/queue, which alone can say
+  now       it is managed by example.com/queue, not by this controller
 `,
 		},
 	}

@@ -95,7 +95,7 @@ func Text(o vcjob.Observed) string {
 	s := &o.Job.Status
 	phase := string(s.State.Phase)
 	if phase == "" {
-		phase = "not looked at by a controller yet"
+		phase = "not reconciled by a controller yet"
 	}
 	fmt.Fprintf(&b, "%s is %s", o.Job.Name, phase)
 	if at := s.State.LastTransitionTime; !at.IsZero() {
@@ -111,7 +111,7 @@ func Text(o vcjob.Observed) string {
 		numbers = next
 	}
 	b.line("pods", "%s", counts(numbers))
-	b.line("restarts", "%d of the %d with which it fails", s.RetryCount, vcjob.MaxRetry(o.Job))
+	b.line("restarts", "%d; the Job fails at maxRetry %d", s.RetryCount, vcjob.MaxRetry(o.Job))
 	if len(s.Conditions) > 0 {
 		var way []string
 		for _, c := range s.Conditions {
@@ -147,9 +147,9 @@ func Text(o vcjob.Observed) string {
 	case len(plan.Because) > 0:
 	case plan.Now || plan.Group != nil && o.Group == nil || // what a PodGroup should say also depends on what is not looked at here
 		plan.DropObjects || len(plan.Create)+len(plan.Delete)+len(plan.Commands) > 0:
-		b.line("now", "something is left to do for the controller, which tries again and again")
+		b.line("now", "the controller has pending changes to apply")
 	default:
-		b.line("now", "nothing is left to do until something happens")
+		b.line("now", "the controller has nothing to do")
 	}
 	return b.String()
 }

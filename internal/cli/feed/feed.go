@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package feed tells a command how objects change, from their present state until the command has seen enough. It hides
-// that a watch ends now and then: it takes up a broken one where it stopped, lists again when the server has forgotten
-// that point, and notices what was deleted in between. It gives up when the server stays away. Start reading at Feed.Run.
+// Package feed lists and watches objects for commands. It resumes broken watches, relists after a resource version expires,
+// detects deletions in between, and fails if the API server stays unreachable. Start reading at Feed.Run.
 package feed
 
 import (
@@ -276,7 +275,7 @@ func (r *run) rest(ctx context.Context, err error) error {
 			r.lostAt = r.Clock.Now()
 		}
 		if away := r.Clock.Since(r.lostAt); away >= r.Patience {
-			return fmt.Errorf("the server has not answered for %s: %w", away.Round(time.Second), err)
+			return fmt.Errorf("the API server has not responded for %s: %w", away.Round(time.Second), err)
 		}
 		if r.Lost != nil {
 			r.Lost(err)

@@ -198,7 +198,7 @@ func TestRun(t *testing.T) {
 			},
 			events: []string{"synced"},
 			asked:  []string{"list", "watch from 5", "watch from 5", "watch from 5"},
-			lost:   2, err: "the server has not answered for 0s: connection refused", took: 300 * time.Millisecond,
+			lost:   2, err: "the API server has not responded for 0s: connection refused", took: 300 * time.Millisecond,
 		},
 		"a server that was never there is no absence": {
 			steps: []step{{listErr: errAway}},

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package gone finds the pods that are gone and of which the standalone node has kept how they ended. The API server knows nothing of them
-// any more. Start reading at Pods.
+// Package gone finds the deleted pods whose final status and logs the standalone node has retained.
 package gone
 
 import (

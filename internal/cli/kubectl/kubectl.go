@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package kubectl is the command that is kubectl itself, pointed at the same cluster as all other commands. Flags,
-// output and exit codes are kubectl's own. Start reading at Run.
+// Package kubectl embeds kubectl and points it at the same cluster as the other commands. Flags, output and exit codes are
+// kubectl's. Start reading at Run.
 package kubectl
 
 import (
@@ -45,7 +45,7 @@ func NewCommand(f *command.Factory, run func(context.Context, *Options) error) *
 	return &cobra.Command{
 		Use:                Name + " ...",
 		Short:              "Run kubectl against the same cluster",
-		Long:               "Run kubectl, which is built in, against the same cluster. All flags after the word are kubectl's own.",
+		Long:               "Run the built-in kubectl against the same cluster. Its arguments, output, exit codes and plugins are kubectl's own.\nA --context after the word kubectl is looked up by kubectl's rules.",
 		DisableFlagParsing: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return run(cmd.Context(), &Options{Factory: f, Args: args})
@@ -107,7 +107,7 @@ func Knows(name string) bool {
 	return slices.ContainsFunc(commands.Commands(), func(c *cobra.Command) bool { return c.Name() == name || c.HasAlias(name) })
 }
 
-// configFlags returns kubectl's connection flags. While no plane is running, everything that would reach for a cluster
+// configFlags returns kubectl's connection flags. While no cluster is running, everything that would reach for a cluster
 // fails and says so, instead of looking for one on localhost or around the pod in which the process runs.
 func configFlags(f *command.Factory) *genericclioptions.ConfigFlags {
 	flags := genericclioptions.NewConfigFlags(true).WithDeprecatedPasswordFlag().
@@ -167,7 +167,7 @@ func aim(t *target.Target, args []string) ([]string, error) {
 		"KUBECACHEDIR": target.PlaneCacheDir(dir),
 	} {
 		if err := os.Setenv(key, value); err != nil {
-			return nil, fmt.Errorf("pointing kubectl at the plane: %w", err)
+			return nil, fmt.Errorf("pointing kubectl at the standalone cluster: %w", err)
 		}
 	}
 	return insert(flags, args), nil

@@ -115,7 +115,7 @@ func TestRunWithoutAPlane(t *testing.T) {
 			t.Errorf("printed %s, error %v", bench.Out, err)
 		}
 	})
-	t.Run("what needs one says that no plane is running, and looks nowhere else", func(t *testing.T) {
+	t.Run("what needs one says that no cluster is running, and looks nowhere else", func(t *testing.T) {
 		// Something that answers where a cluster would be looked for by default: around the pod that we are in.
 		server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
 			t.Error("another cluster was asked")
@@ -128,7 +128,7 @@ func TestRunWithoutAPlane(t *testing.T) {
 		if command.CodeOf(err) != command.ExitFailed {
 			t.Errorf("error %v, want exit code %d", err, command.ExitFailed)
 		}
-		want := "no plane is running with data directory " + dir + "; try drover up, or --kubeconfig FILE for another cluster"
+		want := "no cluster is running with data directory " + dir + "; try drover up, or --kubeconfig FILE for another cluster"
 		if got := bench.Err.String(); !strings.Contains(got, want) {
 			t.Errorf("printed %s, want %s", got, want)
 		}

@@ -240,7 +240,7 @@ func TestFollow(t *testing.T) {
 			logs:  map[string][]answer{"pi-1/main": {{err: apierrors.NewForbidden(schema.GroupResource{Resource: "pods/log"}, "pi-1", errors.New("no"))}}},
 			args:  []string{"pi"}, scenes: []scene{done(single)},
 			err: "Error: following the logs of job.batch/pi in namespace \"default\": container \"main\" of pod \"pi-1\": pods/log \"pi-1\" is forbidden: no\n" +
-				"Try: drover kubectl auth can-i --list   # shows what you may do in the namespace\n", code: command.ExitFailed,
+				"Try: drover kubectl auth can-i --list   # lists your permissions in the namespace\n", code: command.ExitFailed,
 			asks: []string{"pi-1/main follow"},
 		},
 		"a pod that is deleted takes its log with it": {

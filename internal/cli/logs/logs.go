@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package logs is the command that shows what the pods of a workload print: all of them, one after the other, or, when it
-// follows, interleaved by line as they come. Start reading at Run; follow.go has what -f adds.
+// Package logs implements the logs command. It prints the logs of all pods of a workload, one after the other or, with -f,
+// interleaved by line. Start reading at Run and Follow.
 package logs
 
 import (
@@ -62,16 +62,20 @@ func NewCommand(f *command.Factory, run func(context.Context, *Options) error) *
 	var indexes []string
 	cmd := &cobra.Command{
 		Use:   "logs TARGET",
-		Short: "Show what the pods of a workload print",
-		Long: `Show what the pods of a workload print: all of its pods, in the order of their indexes and creation.
+		Short: "Print the logs of all pods of a workload",
+		Long: `Print the logs of all pods of a Job, Volcano Job or JobFlow, including earlier attempts, ordered by step, task, index
+and age. A standalone cluster also keeps the logs of failed pods that were deleted; they are printed if no pod has
+replaced them, or with --failed or --all.
 
-A target is NAME or TYPE/NAME. If there may be several pods, each line begins with the completion index of its pod,
-"[3] ", or with the pod's name, "[render-x7k2p] ", and the container's where there are several.
-With -f, pods that appear later and restarts are followed too, lines come as they are printed, and the command ends when
-the work has ended.
+TARGET is NAME (a Job) or TYPE/NAME. If the workload can have several pods, each line starts with the completion index,
+"[3] ", or the pod name, "[render-x7k2p] ", plus the container name if the pod has several. Prefixes are coloured on a
+terminal unless NO_COLOR is set. The logs themselves are not altered.
+
+With -f, the command also follows new pods and container restarts, and reconnects, until the workload finishes. It
+streams at most 200 containers of a Job at a time.
 
 ` + command.ExitCodesHelp(command.ExitOK, command.ExitFailed, command.ExitDeleted, command.ExitUsage, command.ExitUnreachable, command.ExitInterrupted),
-		Example: `  # Follow a Job to its end
+		Example: `  # Follow a Job until it finishes
   drover logs render -f
 
   # Why did it fail?
@@ -89,14 +93,14 @@ the work has ended.
 		RunE: func(cmd *cobra.Command, _ []string) error { return run(cmd.Context(), o) },
 	}
 	flags := cmd.Flags()
-	flags.BoolVarP(&o.Follow, "follow", "f", false, "go on as lines come, until the work has ended")
-	flags.StringSliceVar(&indexes, "index", nil, "only pods of these completion indexes, like 3 or 1,4-7")
+	flags.BoolVarP(&o.Follow, "follow", "f", false, "stream the logs until the workload finishes")
+	flags.StringSliceVar(&indexes, "index", nil, "only pods with these completion or task indexes, such as 3 or 1,4-7")
 	flags.StringVarP(&o.Container, "container", "c", "", "only this container (default: all but init containers and sidecars)")
-	flags.BoolVar(&o.All, "all", false, "everything there is: also init containers, sidecars, and runs before a restart")
+	flags.BoolVar(&o.All, "all", false, "include init containers, sidecars, and runs before a restart")
 	flags.BoolVar(&o.Failed, "failed", false, "only pods that failed, and runs that failed before a restart")
-	flags.Int64Var(&o.Tail, "tail", -1, "only so many lines from the end of each log (default: all)")
-	flags.DurationVar(&o.Since, "since", 0, "only lines of this last while, like 5m (default: all)")
-	flags.BoolVar(&o.Timestamps, "timestamps", false, "begin each line with the time at which it was printed")
+	flags.Int64Var(&o.Tail, "tail", -1, "number of lines to print from the end of each log (default: all)")
+	flags.DurationVar(&o.Since, "since", 0, "only lines newer than this duration, such as 5m (default: all)")
+	flags.BoolVar(&o.Timestamps, "timestamps", false, "prefix each line with its timestamp")
 	flags.BoolVar(&prefix, "prefix", false, "begin each line with its index or pod (default: if there may be several pods)")
 	return cmd
 }
@@ -108,19 +112,19 @@ func (o *Options) parse(args, indexes []string) error {
 		return &command.Error{Err: err, Code: command.ExitUsage}
 	}
 	if len(refs) != 1 {
-		return command.Usagef("logs takes one NAME or TYPE/NAME, but there are %d", len(refs))
+		return command.Usagef("logs takes one NAME or TYPE/NAME, got %d", len(refs))
 	}
 	o.Ref = refs[0]
 	switch {
 	case o.Ref.Kind.PodSelector == nil && o.Ref.Kind.Name != workload.JobFlow:
 		return command.Usagef("a %s has no pods of its own", o.Ref.Kind.Name)
 	case o.Since < 0:
-		return command.Usagef("--since %s: it cannot be negative", o.Since)
+		return command.Usagef("--since %s: must not be negative", o.Since)
 	}
 	for _, text := range indexes {
 		set, ok := indexset.ParseStrict(text)
 		if !ok || set.Len() == 0 {
-			return command.Usagef("--index %q: write numbers from 0 on, like 3 or 1,4-7", text)
+			return command.Usagef("--index %q: must be non-negative numbers or ranges, such as 3 or 1,4-7", text)
 		}
 		set.Clip(math.MaxInt32) // no pod has a higher index
 		if set.Len() == 0 {
@@ -345,7 +349,7 @@ func (o *Options) nothing(object runtime.Object, pods []*corev1.Pod) error {
 	case len(pods) == 0:
 		problem := &command.Error{Err: errors.New("it has no pods"), Try: []string{o.Factory.Line("explain %s   # says why", o.Ref.Arg())}}
 		if o.Ref.Kind.Summarize(object).Outcome.Ended() {
-			problem.Err = errors.New("it has ended and has no pods any more")
+			problem.Err = errors.New("it has finished and its pods were deleted")
 		} else {
 			problem.Try = append(problem.Try, o.Factory.Line("logs -f %s   # waits for them", o.Ref.Arg()))
 		}
@@ -356,7 +360,7 @@ func (o *Options) nothing(object runtime.Object, pods []*corev1.Pod) error {
 		return fmt.Errorf("its pods have no container %q", o.Container)
 	}
 	if o.Ref.Kind.Summarize(object).Outcome.Ended() {
-		return errors.New("it has ended, and no container of it has started")
+		return errors.New("it finished before any container started")
 	}
 	problem := &command.Error{Err: errors.New("no container has started yet"), Try: []string{
 		o.Factory.Line("logs -f %s   # waits for it", o.Ref.Arg()),

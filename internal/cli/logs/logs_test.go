@@ -56,11 +56,11 @@ func TestFlags(t *testing.T) {
 		"everything else": {args: []string{"job/pi", "-f", "--index", "1-2", "--index=5", "-c", "main", "--all", "--failed", "--tail", "0", "--since=1m", "--timestamps", "--prefix"}, want: Options{Ref: ref, Follow: true, Indexes: indexset.Of(1, 2, 5), Container: "main", All: true, Failed: true, Since: time.Minute, Timestamps: true, Prefix: &yes}},
 		"a huge range":    {args: []string{"pi", "--index=0-2000000000"}, want: Options{Ref: ref, Tail: -1, Indexes: indexset.Range(0, 2_000_000_000)}},
 		"no prefix":       {args: []string{"pi", "--prefix=false"}, want: Options{Ref: ref, Tail: -1, Prefix: &no}},
-		"nobody":          {err: "logs takes one NAME or TYPE/NAME, but there are 0"},
-		"two":             {args: []string{"a", "b"}, err: "logs takes one NAME or TYPE/NAME, but there are 2"},
-		"a wrong type":    {args: []string{"pod/x"}, err: `"pod/x" has an unknown type "pod": known are jobs, cronjobs, vcjobs, cronvcjobs, jobflows`},
-		"a wrong index":   {args: []string{"pi", "--index=-1"}, err: `--index "-1": write numbers from 0 on, like 3 or 1,4-7`},
-		"a wrong while":   {args: []string{"pi", "--since=-1m"}, err: "--since -1m0s: it cannot be negative"},
+		"nobody":          {err: "logs takes one NAME or TYPE/NAME, got 0"},
+		"two":             {args: []string{"a", "b"}, err: "logs takes one NAME or TYPE/NAME, got 2"},
+		"a wrong type":    {args: []string{"pod/x"}, err: `"pod/x" has an unknown type "pod": must be one of jobs, cronjobs, vcjobs, cronvcjobs, jobflows`},
+		"a wrong index":   {args: []string{"pi", "--index=-1"}, err: `--index "-1": must be non-negative numbers or ranges, such as 3 or 1,4-7`},
+		"a wrong while":   {args: []string{"pi", "--since=-1m"}, err: "--since -1m0s: must not be negative"},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -300,7 +300,7 @@ func TestShow(t *testing.T) {
 		},
 		"a Job whose pods were deleted after its end has no logs to wait for": {
 			world: []runtime.Object{Job("pi", Complete(time.Minute))}, args: []string{"pi"},
-			err: "Error: reading the logs of job.batch/pi in namespace \"default\": it has ended and has no pods any more\n" +
+			err: "Error: reading the logs of job.batch/pi in namespace \"default\": it has finished and its pods were deleted\n" +
 				"Try: drover explain pi   # says why\n", code: command.ExitFailed,
 		},
 		"a pod that has not started": {

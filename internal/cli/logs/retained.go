@@ -24,7 +24,7 @@ import (
 func (o *Options) retained(namespace string, object runtime.Object, live []*corev1.Pod) ([]*corev1.Pod, *retain.Store) {
 	kept, store, err := gone.Pods(o.Factory, namespace, object)
 	if err != nil {
-		o.Factory.Printf("Logs of pods that are gone cannot be shown: %v\n", err)
+		o.Factory.Printf("Cannot read the logs of deleted pods: %v\n", err)
 		return nil, nil
 	}
 	var pods []*corev1.Pod

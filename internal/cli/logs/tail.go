@@ -183,7 +183,7 @@ func (t *tail) sleep(ctx context.Context, d time.Duration) {
 }
 
 // errLost says that a log goes on that ought to have ended.
-var errLost = errors.New("the log goes on after the end")
+var errLost = errors.New("the log stream stayed open after the container exited")
 
 // untilLost returns a context that ends with errLost when the log has had time enough to end.
 func (t *tail) untilLost(ctx context.Context) (context.Context, func()) {

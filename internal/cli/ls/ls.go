@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package ls is the command that lists work. Start reading at Run.
+// Package ls implements the ls command, which lists and watches workloads. Start reading at Run.
 package ls
 
 import (
@@ -48,17 +48,31 @@ func NewCommand(f *command.Factory, run func(context.Context, *Options) error) *
 	cmd := &cobra.Command{
 		Use:     "ls [TYPE] [NAME...]",
 		Aliases: []string{"list"},
-		Short:   "List work: what it is doing, how far it is, why it failed",
-		Long: `List work, the oldest first.
+		Short:   "List workloads with their status and progress",
+		Long: `List workloads, oldest first. TYPE is one of ` + strings.Join(workload.Names(), ", ") + `; the default is all.
 
-TYPE is one of: ` + strings.Join(workload.Names(), ", ") + `. Without it all are listed.
-DONE is successes of those wanted. RETRIES counts failed pods that were allowed another try.
-DURATION runs from the first start to the end, also for work that failed.
-CronJobs alone are listed with their schedules: LAST is how long ago the last due time was that started a Job, RESULT what
-became of that Job, NEXT how long it is until the next.
+Columns:
+  DONE       successful pods out of those required; "0/1 of 3" for a work queue with 3 pods
+  RETRIES    failed pods that were retried
+  DURATION   time from the start or the last resume until the workload finished, successfully or not
+
+STATUS of a Job:
+  Pending               no controller has started it
+  Starting, Running     it has pods, and none or some are ready
+  Retrying              the next pod is waiting for the failure backoff
+  Waiting               it has no pod for another reason; see "drover explain"
+  Idle                  parallelism is 0
+  Suspended             spec.suspend is set
+  Completing, Failing   the result is decided, and pods are still terminating
+  Complete, Failed      it has finished; a failure is shown with its reason
+  Terminating           it is being deleted
+
+A list of only CronJobs shows their schedules. LAST is the age of the last scheduled time that started a Job, RESULT is
+that Job's result, and NEXT is the time until the next start, "never", or "unreadable" for an invalid schedule.
+For custom columns, use "drover kubectl get".
 
 ` + command.ExitCodesHelp(command.ExitOK, command.ExitFailed, command.ExitDeleted, command.ExitUsage, command.ExitUnreachable),
-		Example: `  # What is going on, and follow it
+		Example: `  # List all workloads, then watch them
   drover ls
   drover ls -w
 
@@ -73,10 +87,10 @@ became of that Job, NEXT how long it is until the next.
 			return pick.Complete(f)(cmd, args, typed)
 		},
 	}
-	cmd.Flags().StringVarP(&o.Selector, "selector", "l", "", "only what this label selector matches")
+	cmd.Flags().StringVarP(&o.Selector, "selector", "l", "", "filter by label")
 	cmd.Flags().BoolVarP(&o.AllNamespaces, "all-namespaces", "A", false, "in all namespaces")
-	cmd.Flags().BoolVarP(&o.Watch, "watch", "w", false, "go on and print every change, until interrupted")
-	cmd.Flags().BoolVar(&o.NoHeaders, "no-headers", false, "leave out the line with the names of the columns")
+	cmd.Flags().BoolVarP(&o.Watch, "watch", "w", false, "watch for changes until interrupted")
+	cmd.Flags().BoolVar(&o.NoHeaders, "no-headers", false, "omit the column headers")
 	o.Output.AddFlags(cmd)
 	return cmd
 }
@@ -94,11 +108,11 @@ func (o *Options) parse(args []string) error {
 	}
 	switch {
 	case len(o.Names) > 0 && o.AllNamespaces:
-		return command.Usagef("names are looked up in one namespace: leave out --all-namespaces")
+		return command.Usagef("names are looked up in one namespace: omit --all-namespaces")
 	case len(o.Names) > 0 && o.Selector != "":
-		return command.Usagef("names and --selector exclude each other")
+		return command.Usagef("names and --selector are mutually exclusive")
 	case len(o.Names) > 1 && o.Watch:
-		return command.Usagef("--watch follows one name or all: leave out the names or all but one")
+		return command.Usagef("--watch follows one name or all: omit the names or all but one")
 	}
 	return nil
 }

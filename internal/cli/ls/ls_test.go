@@ -119,15 +119,15 @@ func TestWrongCommandLines(t *testing.T) {
 		meant []string
 		try   []string
 	}{
-		"a mistyped type":           {args: []string{"jbos"}, want: `unknown type "jbos": known are jobs, cronjobs, vcjobs, cronvcjobs, jobflows`, meant: []string{"jobs"}},
-		"a name where a type is":    {args: []string{"render"}, want: `unknown type "render": known are jobs, cronjobs, vcjobs, cronvcjobs, jobflows`, try: []string{"drover ls jobs render   # if that is a name"}},
-		"names everywhere":          {args: []string{"jobs", "pi", "-A"}, want: "names are looked up in one namespace: leave out --all-namespaces"},
-		"names and labels":          {args: []string{"jobs", "pi", "-l", "x"}, want: "names and --selector exclude each other"},
-		"watching several names":    {args: []string{"jobs", "a", "b", "-w"}, want: "--watch follows one name or all: leave out the names or all but one"},
-		"an unknown format":         {args: []string{"-o", "xml"}, want: `unknown output format "xml": known are go-template, go-template-file, json, jsonpath, jsonpath-as-json, jsonpath-file, kyaml, name, template, templatefile, wide, yaml`},
+		"a mistyped type":           {args: []string{"jbos"}, want: `unknown type "jbos": must be one of jobs, cronjobs, vcjobs, cronvcjobs, jobflows`, meant: []string{"jobs"}},
+		"a name where a type is":    {args: []string{"render"}, want: `unknown type "render": must be one of jobs, cronjobs, vcjobs, cronvcjobs, jobflows`, try: []string{"drover ls jobs render   # if that is a name"}},
+		"names everywhere":          {args: []string{"jobs", "pi", "-A"}, want: "names are looked up in one namespace: omit --all-namespaces"},
+		"names and labels":          {args: []string{"jobs", "pi", "-l", "x"}, want: "names and --selector are mutually exclusive"},
+		"watching several names":    {args: []string{"jobs", "a", "b", "-w"}, want: "--watch follows one name or all: omit the names or all but one"},
+		"an unknown format":         {args: []string{"-o", "xml"}, want: `unknown output format "xml": must be one of go-template, go-template-file, json, jsonpath, jsonpath-as-json, jsonpath-file, kyaml, name, template, templatefile, wide, yaml`},
 		"a selector that is none":   {args: []string{"-l", "=x"}, want: `--selector "=x": found '=', expected: !, identifier, or 'end of string'`},
 		"names of several types":    {args: []string{"jobs,jobs", "pi"}, want: "names need exactly one type before them"},
-		"a typed name without name": {args: []string{"job/"}, want: `"job/" is not a name: write NAME or TYPE/NAME`},
+		"a typed name without name": {args: []string{"job/"}, want: `"job/" is not a valid target: use NAME or TYPE/NAME`},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -156,7 +156,7 @@ func TestRunReportsWhatTheServerRefuses(t *testing.T) {
 	}
 	want := "-- standard output --\n-- standard error --\n" +
 		"Error: listing jobs in namespace \"default\": jobs.batch is forbidden: not yours\n" +
-		"Try: drover kubectl auth can-i --list   # shows what you may do in the namespace\n-- exit code 1 --\n"
+		"Try: drover kubectl auth can-i --list   # lists your permissions in the namespace\n-- exit code 1 --\n"
 	if diff := cmp.Diff(want, bench.Transcript(ls.Run(t.Context(), o))); diff != "" {
 		t.Errorf("transcript (-want +got):\n%s", diff)
 	}

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package pick finds the objects that a command line names: by "TYPE/NAME" or "NAME" arguments, by label selector, or
-// all of a namespace. When a name leads nowhere it says which one may have been meant. Start reading at Pick.
+// Package pick resolves command-line targets (NAME, TYPE/NAME, --selector, --all) to objects, and suggests similar names for
+// those that do not exist. Start reading at Pick.
 package pick
 
 import (
@@ -33,8 +33,8 @@ type Pick struct {
 
 // AddFlags binds the choice by label and of all objects to flags.
 func (p *Pick) AddFlags(cmd *cobra.Command) {
-	cmd.Flags().StringVarP(&p.Selector, "selector", "l", "", "choose the objects that this label selector matches")
-	cmd.Flags().BoolVar(&p.All, "all", false, "choose all objects in the namespace")
+	cmd.Flags().StringVarP(&p.Selector, "selector", "l", "", "select objects by label")
+	cmd.Flags().BoolVar(&p.All, "all", false, "select all objects in the namespace")
 }
 
 // Parse reads the arguments, after the flags. Its errors are usage errors.
@@ -42,11 +42,11 @@ func (p *Pick) Parse(args []string) error {
 	var err error
 	switch {
 	case p.Selector != "" && p.All:
-		return command.Usagef("--selector and --all exclude each other")
+		return command.Usagef("--selector and --all are mutually exclusive")
 	case p.Selector != "" || p.All:
 		return p.parseKinds(args)
 	case len(args) == 0:
-		return command.Usagef("which one? Give NAME or TYPE/NAME, --selector or --all")
+		return command.Usagef("specify NAME or TYPE/NAME, --selector or --all")
 	}
 	if p.Refs, err = workload.ParseRefs(args); err != nil {
 		return &command.Error{Err: err, Code: command.ExitUsage}
@@ -75,7 +75,7 @@ func Kinds(args []string) ([]*workload.Kind, error) {
 			kind := workload.Lookup(name)
 			if kind == nil {
 				return nil, &command.Error{
-					Err:   fmt.Errorf("unknown type %q: known are %s", name, strings.Join(workload.Names(), ", ")),
+					Err:   fmt.Errorf("unknown type %q: must be one of %s", name, strings.Join(workload.Names(), ", ")),
 					Meant: suggest.Near(name, workload.Names()),
 					Code:  command.ExitUsage,
 				}
@@ -179,7 +179,7 @@ func near(ctx context.Context, f *command.Factory, ref workload.Ref) (meant, try
 		return meant, nil
 	}
 	if len(known) == 0 {
-		return nil, []string{f.Line("ls -A   as there are no %s in this namespace", ref.Kind.Plural)}
+		return nil, []string{f.Line("ls -A   # there are no %s in this namespace", ref.Kind.Plural)}
 	}
 	return nil, []string{f.Line("ls %s", ref.Kind.Plural)}
 }

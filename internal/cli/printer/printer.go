@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package printer writes what commands found: tables for people, JSON, YAML, names and templates for programs. The
-// latter come from cli-runtime. Start reading at Flags.
+// Package printer formats command output as tables, JSON, YAML, names and templates, and escapes control characters. Start
+// reading at Flags and EscapeStreams.
 package printer
 
 import (
@@ -70,7 +70,7 @@ func (f *Flags) Printer() (printers.ResourcePrinter, error) {
 	}
 	p, err := f.flags.ToPrinter()
 	if genericclioptions.IsNoCompatiblePrinterError(err) {
-		return nil, fmt.Errorf("unknown output format %q: known are %s", f.Format(), strings.Join(f.formats(), ", "))
+		return nil, fmt.Errorf("unknown output format %q: must be one of %s", f.Format(), strings.Join(f.formats(), ", "))
 	}
 	if err != nil {
 		return nil, err

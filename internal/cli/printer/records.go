@@ -23,7 +23,7 @@ func CheckRecord(format string) error {
 	case "", "json", "name", "yaml":
 		return nil
 	}
-	return fmt.Errorf("unknown output format %q: known are json, name, yaml", format)
+	return fmt.Errorf("unknown output format %q: must be one of json, name, yaml", format)
 }
 
 // Records writes records in a format of AddRecordFlag other than the default. name returns what stands for one of them.

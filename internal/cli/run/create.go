@@ -39,7 +39,7 @@ func CreateJob(ctx context.Context, f *command.Factory, client kubernetes.Interf
 	if !isLost(err) {
 		return made, err
 	}
-	f.Printf("The server went away while it was asked for job %q (%v); finding out whether the Job is there\n", j.Name, errors.Unwrap(err))
+	f.Printf("Lost the connection while creating job %q (%v); checking whether it exists\n", j.Name, errors.Unwrap(err))
 	for f.Clock.Since(begin) < askFor {
 		live, getErr := jobs.Get(ctx, j.Name, metav1.GetOptions{})
 		switch {
@@ -62,7 +62,7 @@ func CreateJob(ctx context.Context, f *command.Factory, client kubernetes.Interf
 		}
 	}
 	return nil, &command.Error{
-		Err:  fmt.Errorf("it is not known whether job %q was created, as the server does not answer: %w", j.Name, err),
+		Err:  fmt.Errorf("it is not known whether job %q was created, because the API server does not respond: %w", j.Name, err),
 		Try:  []string{f.Line("ls job/%s   # once it does", j.Name)},
 		Code: command.ExitUnreachable,
 	}

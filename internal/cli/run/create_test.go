@@ -73,7 +73,7 @@ func TestAJobIsMadeOnceAlthoughTheServerGoesAway(t *testing.T) {
 				if tc.exists && !apierrors.IsAlreadyExists(err) {
 					t.Errorf("the error is %v", err)
 				}
-				if text := bench.Err.String(); !strings.Contains(text, "finding out whether the Job is there") {
+				if text := bench.Err.String(); !strings.Contains(text, "checking whether it exists") {
 					t.Errorf("the user is told %q", text)
 				}
 			})

@@ -47,15 +47,15 @@ func (o *Options) parse(flags *pflag.FlagSet, raw rawFlags, args []string, dash 
 	case len(names) > 0 && changed("dry-run") && slices.Contains([]string{"none", "client", "server"}, names[0]):
 		return command.Usagef("--dry-run %s: write --dry-run=%s", names[0], names[0])
 	case len(names) > 1 && dash >= 0:
-		return command.Usagef("%q: only one NAME can stand before --", names)
+		return command.Usagef("%q: only one NAME is allowed before --", names)
 	case len(names) > 1:
 		return o.withoutDashes(flags, args)
 	case len(o.Command) == 0 && !changed("image"):
-		return command.Usagef("run what? Write -- and the command: drover run NAME -- COMMAND")
+		return command.Usagef("no command given; put it after --: drover run NAME -- COMMAND")
 	case len(o.Command) == 0 && len(names) == 0:
 		return command.Usagef("without a command, the Job needs a NAME")
 	case len(o.Command) > 0 && o.Command[0] == "":
-		return command.Usagef("the command after -- is an empty word: is a variable of the shell not set?")
+		return command.Usagef("the command after -- is empty: is a shell variable unset?")
 	}
 	if len(names) == 1 {
 		o.Name = names[0]
@@ -68,13 +68,13 @@ func (o *Options) parse(flags *pflag.FlagSet, raw rawFlags, args []string, dash 
 	case "none":
 	case "client", "server":
 		if o.Wait {
-			return command.Usagef("a dry run has nothing to wait for: leave out --wait, --logs and --rm")
+			return command.Usagef("a dry run has nothing to wait for: omit --wait, --logs and --rm")
 		}
 	default:
-		return command.Usagef("--dry-run=%s: known are none, client and server", o.DryRun)
+		return command.Usagef("--dry-run=%s: must be one of none, client, server", o.DryRun)
 	}
 	if o.Logs && o.Output.Format() != "" {
-		return command.Usagef("--logs and --output both want standard output: leave out one")
+		return command.Usagef("--logs and --output both write to standard output: omit one")
 	}
 	if _, err := o.Output.Printer(); err != nil {
 		return &command.Error{Err: err, Code: command.ExitUsage}
@@ -97,7 +97,7 @@ func (o *Options) withoutDashes(flags *pflag.FlagSet, words []string) error {
 		meant = append(meant, suggest.Quote(word))
 	}
 	return &command.Error{
-		Err:  errors.New("where does the command begin? Write -- before it"),
+		Err:  errors.New("missing -- before the command"),
 		Try:  []string{o.Factory.Line("run %s", strings.Join(meant, " "))},
 		Code: command.ExitUsage,
 	}
@@ -194,7 +194,7 @@ func (o *Options) parseSpec(changed func(flag string) bool, raw rawFlags) error 
 		{"backoff-limit", raw.backoffLimit, &o.BackoffLimit},
 	} {
 		if n.value < 0 {
-			return command.Usagef("--%s %d: it cannot be negative", n.flag, n.value)
+			return command.Usagef("--%s %d: must not be negative", n.flag, n.value)
 		}
 		if changed(n.flag) {
 			*n.field = &n.value
@@ -206,7 +206,7 @@ func (o *Options) parseSpec(changed func(flag string) bool, raw rawFlags) error 
 	switch o.Restart = corev1.RestartPolicy(raw.restart); o.Restart {
 	case corev1.RestartPolicyNever, corev1.RestartPolicyOnFailure:
 	default:
-		return command.Usagef("--restart %s: a Job knows Never and OnFailure", raw.restart)
+		return command.Usagef("--restart %s: must be Never or OnFailure", raw.restart)
 	}
 	for _, assignment := range raw.env {
 		name, value, given := strings.Cut(assignment, "=")
@@ -323,7 +323,7 @@ func (o *Options) print(job *batchv1.Job, structured printers.ResourcePrinter, d
 func asManifest(job *batchv1.Job) (*unstructured.Unstructured, error) {
 	fields, err := runtime.DefaultUnstructuredConverter.ToUnstructured(job)
 	if err != nil {
-		return nil, fmt.Errorf("making a manifest of the job: %w", err)
+		return nil, fmt.Errorf("converting the job to a manifest: %w", err)
 	}
 	prune(fields)
 	return &unstructured.Unstructured{Object: fields}, nil

@@ -43,7 +43,7 @@ func (r *retries) observe(ctx context.Context) func(runtime.Object) {
 		}
 		r.once.Do(func() {
 			if job.Status.Succeeded > 0 || !cannotStart(r.pods(ctx)) || !r.giveUp(ctx) {
-				r.o.Factory.Printf("A pod has failed; the Job tries again after a while, up to %s (drover run --backoff-limit)\n", english.Plural(int(*job.Spec.BackoffLimit), "time", ""))
+				r.o.Factory.Printf("A pod has failed; the Job retries with backoff, up to %s (drover run --backoff-limit)\n", english.Plural(int(*job.Spec.BackoffLimit), "time", ""))
 			}
 		})
 	}

@@ -33,7 +33,7 @@ func unstartable(phase corev1.PodPhase) PodOption {
 func TestACommandThatCannotBeStartedIsNotTriedForTenMinutes(t *testing.T) {
 	const (
 		givenUp = "The command cannot be started, so the Job gets no retries"
-		retried = "A pod has failed; the Job tries again after a while, up to 6 times"
+		retried = "A pod has failed; the Job retries with backoff, up to 6 times"
 	)
 	cases := map[string]struct {
 		args  []string

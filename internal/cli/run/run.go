@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package run is the command that makes a Job of a command line. Start reading at Run; job.go makes the Job.
+// Package run implements the run command, which creates a Job from a command line. Start reading at Run; job.go builds the Job.
 package run
 
 import (
@@ -62,13 +62,22 @@ func NewCommand(f *command.Factory, run func(context.Context, *Options) error) *
 	cmd := &cobra.Command{
 		Use:   "run [NAME] [--image IMAGE] -- COMMAND [ARG...]",
 		Short: "Run a command as a Job",
-		Long: `Run a command as a Job. Without NAME, the Job gets a name that begins like the command.
+		Long: `Run a command as a Job with one container. Without NAME, the name is generated from the command.
 
-The standalone plane runs the command as a process of this machine, in the current directory. What it writes there stays, except in /;
-what it writes elsewhere is gone with its pod. On other clusters the command runs in a container of --image.
-Standard input is not passed on. $(NAME) in the command is replaced by the value of a variable that --env has set.
-Without --wait the command returns as soon as the Job is accepted. --logs waits, and shows what the pods print;
---rm waits, and deletes the Job in the end, also after Ctrl-C. The exit code is then that of "drover wait".
+On a standalone cluster, the current directory (or --dir) is mounted as the working directory. Files written there are
+kept, unless it is /; files written elsewhere are deleted with the pod. With --image, no directory is mounted by
+default. The host runtime runs this machine's programs instead of the image's.
+
+Standard input is not forwarded. Arguments are passed as typed, except that $(NAME) expands to the container's
+variable of that name: one from --env, or JOB_COMPLETION_INDEX with --indexed.
+
+The command returns once the Job is created. With --wait, --logs or --rm, it waits and exits like "drover wait".
+--logs prints the logs to standard output and everything else to standard error. --rm deletes the Job afterwards, also
+after a failure, a timeout or Ctrl-C; without it, the Job continues after Ctrl-C. A second Ctrl-C, more than a second
+later, exits at once.
+
+A failed pod is retried up to 6 times, after 10 s, 20 s, 40 s and so on. If the program cannot be started at all, a
+waiting "drover run" sets backoffLimit to 0, unless --backoff-limit was given.
 
 ` + command.ExitCodesHelp(),
 		Example: `  # Run a command and wait for it
@@ -92,19 +101,19 @@ Without --wait the command returns as soon as the Job is accepted. --logs waits,
 	})
 	flags := cmd.Flags()
 	flags.StringVar(&o.Image, "image", DefaultImage, "image of the container")
-	flags.StringVar(&raw.dir, "dir", "", `directory of this machine to run in, on the standalone plane (default: the current one, unless --image or --dry-run=client is given; '' for none)`)
+	flags.StringVar(&raw.dir, "dir", "", `directory of this machine to run in, on a standalone cluster (default: the current one, unless --image or --dry-run=client is given; '' for none)`)
 	flags.StringArrayVarP(&raw.env, "env", "e", nil, "environment variable NAME=VALUE, or NAME to pass on its value here; may be repeated")
 	flags.StringToStringVar(&o.Labels, "label", nil, "label NAME=VALUE of the Job and its pods; may be repeated")
 	flags.StringVar(&raw.restart, "restart", string(corev1.RestartPolicyNever), "after a failure: Never (a new pod) or OnFailure (the same pod again)")
 	flags.Int32Var(&raw.completions, "completions", 0, "how many pods must succeed (default 1)")
 	flags.Int32Var(&raw.parallelism, "parallelism", 0, "how many pods run at a time (default 1)")
-	flags.BoolVar(&o.Indexed, "indexed", false, "number the pods, each number succeeds once")
-	flags.Int32Var(&raw.backoffLimit, "backoff-limit", 0, "how many failures are tried again (default 6)")
-	flags.BoolVar(&o.Wait, "wait", false, "wait until the Job has ended; the exit code tells how")
-	flags.DurationVar(&o.Timeout, "timeout", 0, "give up waiting after this long (default: never)")
-	flags.BoolVar(&o.Logs, "logs", false, "show what the pods print, until the Job has ended; implies --wait")
-	flags.BoolVar(&o.Remove, "rm", false, "delete the Job in the end; implies --wait")
-	flags.StringVar(&o.DryRun, "dry-run", "none", `"client" makes the Job but does not send it, "server" has the server check it`)
+	flags.BoolVar(&o.Indexed, "indexed", false, "create an Indexed Job, in which each index must succeed once")
+	flags.Int32Var(&raw.backoffLimit, "backoff-limit", 0, "number of retries before the Job fails (default 6)")
+	flags.BoolVar(&o.Wait, "wait", false, "wait for the Job to finish and exit with its result")
+	flags.DurationVar(&o.Timeout, "timeout", 0, "maximum time to wait (default: no limit)")
+	flags.BoolVar(&o.Logs, "logs", false, "follow the logs of all pods; implies --wait")
+	flags.BoolVar(&o.Remove, "rm", false, "delete the Job afterwards; implies --wait")
+	flags.StringVar(&o.DryRun, "dry-run", "none", `"client" builds the Job without a cluster, "server" validates it without storing it`)
 	flags.Lookup("dry-run").NoOptDefVal = "client"
 	o.Output.AddFlags(cmd)
 	return cmd
@@ -161,7 +170,7 @@ func Run(ctx context.Context, o *Options) error {
 	if o.Remove {
 		err = errors.Join(err, o.remove(ctx, client, namespace, job))
 	} else if ctx.Err() != nil {
-		f.Printf("%s goes on. Try: %s, or %s\n", v.Ref, f.Line("wait %s", job.Name), f.Line("delete %s", job.Name))
+		f.Printf("%s is still running. Try: %s, or %s\n", v.Ref, f.Line("wait %s", job.Name), f.Line("delete %s", job.Name))
 	}
 	if err != nil {
 		return err
@@ -212,7 +221,7 @@ func (o *Options) Await(ctx context.Context, client kubernetes.Interface, namesp
 		}
 		return v, &command.Error{
 			Doing: "waiting for " + last,
-			Err:   fmt.Errorf("not ended after %s", o.Timeout),
+			Err:   fmt.Errorf("not finished after %s", o.Timeout),
 			Code:  command.ExitTimeout,
 		}
 	case ctx.Err() != nil:
@@ -261,8 +270,8 @@ func (o *Options) explain(namespace string, err error) error {
 	}
 	problem := &command.Error{Doing: fmt.Sprintf("creating job %q in namespace %q", name, namespace), Err: err}
 	if apierrors.IsAlreadyExists(err) {
-		problem.Err = errors.New("there is one of that name")
-		problem.Try = []string{"another name, none to have one made, or first: " + o.Factory.Line("delete %s", o.Name)}
+		problem.Err = errors.New("it already exists")
+		problem.Try = []string{"another name, none to generate one, or first: " + o.Factory.Line("delete %s", o.Name)}
 	}
 	return problem
 }

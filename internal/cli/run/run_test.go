@@ -106,25 +106,25 @@ func TestWrongCommandLines(t *testing.T) {
 		args []string
 		want string
 	}{
-		"nothing":                        {nil, "run what? Write -- and the command: drover run NAME -- COMMAND"},
-		"a name alone":                   {[]string{"pi"}, "run what? Write -- and the command: drover run NAME -- COMMAND"},
-		"a command without dashes":       {[]string{"pi", "echo", "hi"}, "where does the command begin? Write -- before it"},
-		"two names":                      {[]string{"pi", "pj", "--", "true"}, `["pi" "pj"]: only one NAME can stand before --`},
-		"a command that is not set":      {[]string{"--", ""}, "the command after -- is an empty word: is a variable of the shell not set?"},
+		"nothing":                        {nil, "no command given; put it after --: drover run NAME -- COMMAND"},
+		"a name alone":                   {[]string{"pi"}, "no command given; put it after --: drover run NAME -- COMMAND"},
+		"a command without dashes":       {[]string{"pi", "echo", "hi"}, "missing -- before the command"},
+		"two names":                      {[]string{"pi", "pj", "--", "true"}, `["pi" "pj"]: only one NAME is allowed before --`},
+		"a command that is not set":      {[]string{"--", ""}, "the command after -- is empty: is a shell variable unset?"},
 		"a file that is not there":       {[]string{"--", "./nope.sh"}, "./nope.sh: there is no such file in " + here + ", where the command would run"},
 		"a dry run's kind after a space": {[]string{"--dry-run", "client", "pi", "--", "true"}, "--dry-run client: write --dry-run=client"},
 		"a directory that is not there":  {[]string{"--dir", "/nowhere", "--", "true"}, "--dir /nowhere: there is no such directory"},
 		"an image without a name":        {[]string{"--image", "x"}, "without a command, the Job needs a NAME"},
 		"indexes without a number":       {[]string{"--indexed", "--", "true"}, "--indexed needs --completions, the number of indexes"},
-		"fewer than no completions":      {[]string{"--completions=-1", "--", "true"}, "--completions -1: it cannot be negative"},
-		"a policy that Jobs do not know": {[]string{"--restart=Always", "--", "true"}, "--restart Always: a Job knows Never and OnFailure"},
+		"fewer than no completions":      {[]string{"--completions=-1", "--", "true"}, "--completions -1: must not be negative"},
+		"a policy that Jobs do not know": {[]string{"--restart=Always", "--", "true"}, "--restart Always: must be Never or OnFailure"},
 		"a variable that is nowhere set": {[]string{"-e", "SURELY_NOT_SET_ANYWHERE", "--", "true"}, "--env SURELY_NOT_SET_ANYWHERE: it has no value, and is not set here either"},
 		"a variable without a name":      {[]string{"-e", "=x", "--", "true"}, `--env "=x": it has no name`},
-		"waiting for a dry run":          {[]string{"--dry-run=client", "--rm", "--", "true"}, "a dry run has nothing to wait for: leave out --wait, --logs and --rm"},
-		"an unknown dry run":             {[]string{"--dry-run=maybe", "--", "true"}, "--dry-run=maybe: known are none, client and server"},
+		"waiting for a dry run":          {[]string{"--dry-run=client", "--rm", "--", "true"}, "a dry run has nothing to wait for: omit --wait, --logs and --rm"},
+		"an unknown dry run":             {[]string{"--dry-run=maybe", "--", "true"}, "--dry-run=maybe: must be one of none, client, server"},
 		"a limit for not waiting":        {[]string{"--timeout=1s", "--", "true"}, "--timeout limits waiting: add --wait"},
-		"logs and an object":             {[]string{"--logs", "-o", "yaml", "--", "true"}, "--logs and --output both want standard output: leave out one"},
-		"an unknown format":              {[]string{"-o", "xml", "--", "true"}, `unknown output format "xml": known are go-template, go-template-file, json, jsonpath, jsonpath-as-json, jsonpath-file, kyaml, name, template, templatefile, yaml`},
+		"logs and an object":             {[]string{"--logs", "-o", "yaml", "--", "true"}, "--logs and --output both write to standard output: omit one"},
+		"an unknown format":              {[]string{"-o", "xml", "--", "true"}, `unknown output format "xml": must be one of go-template, go-template-file, json, jsonpath, jsonpath-as-json, jsonpath-file, kyaml, name, template, templatefile, yaml`},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -141,7 +141,7 @@ func TestMissingDashesAreSuggestedBeforeTheCommand(t *testing.T) {
 	for line, want := range map[string]string{
 		"--logs echo hello":                 "drover run --logs -- echo hello",
 		"pi --wait echo hello":              "drover run --wait pi -- echo hello",
-		"pi -e A=1 -e B=$x --rm sh -- true": `["pi" "sh"]: only one NAME can stand before --`,
+		"pi -e A=1 -e B=$x --rm sh -- true": `["pi" "sh"]: only one NAME is allowed before --`,
 		"--logs ls -la":                     "Try: -- before the command, whose flags are its own then: drover run -- COMMAND",
 		"--completions 2 -e A=1 -e B=$x --label k=v ./render.sh all": "drover run --completions=2 --env=A=1 --env='B=$x' --label=k=v -- ./render.sh all",
 	} {
@@ -290,7 +290,7 @@ func TestRun(t *testing.T) {
 			args: []string{"pi", "--timeout", "3s", "--wait", "--", "true"},
 			out:  "job.batch/pi created\n",
 			err: "waiting for job.batch/pi (Pending, 0/1 done), 2s so far\n" +
-				"Error: waiting for job.batch/pi (Pending, 0/1 done): not ended after 3s\n", code: command.ExitTimeout,
+				"Error: waiting for job.batch/pi (Pending, 0/1 done): not finished after 3s\n", code: command.ExitTimeout,
 			requests: []string{"create jobs", "watch jobs", "list pods"},
 		},
 		"removes the Job in the end": {
@@ -308,7 +308,7 @@ func TestRun(t *testing.T) {
 			args: []string{"pi", "--rm", "--timeout", "1s", "--", "true"},
 			out:  "job.batch/pi created\n",
 			err: "job.batch/pi deleted\n" +
-				"Error: waiting for job.batch/pi (Pending, 0/1 done): not ended after 1s\n", code: command.ExitTimeout,
+				"Error: waiting for job.batch/pi (Pending, 0/1 done): not finished after 1s\n", code: command.ExitTimeout,
 			requests: []string{"create jobs", "watch jobs", "delete jobs"},
 		},
 	}
@@ -345,7 +345,7 @@ func TestRunIsInterrupted(t *testing.T) {
 		err  string
 		left bool
 	}{
-		"the Job goes on":            {"--wait", "job.batch/pi goes on. Try: drover wait pi, or drover delete pi\n", true},
+		"the Job goes on":            {"--wait", "job.batch/pi is still running. Try: drover wait pi, or drover delete pi\n", true},
 		"unless it is to be removed": {"--rm", "job.batch/pi deleted\n", false},
 	}
 	for name, tc := range cases {
@@ -411,8 +411,8 @@ func TestRunExplainsWhyAJobCannotBeMade(t *testing.T) {
 		t.Fatalf("adding a job: %v", err)
 	}
 	want := "-- standard output --\n-- standard error --\n" +
-		"Error: creating job \"pi\" in namespace \"default\": there is one of that name\n" +
-		"Try: another name, none to have one made, or first: drover delete pi\n-- exit code 1 --\n"
+		"Error: creating job \"pi\" in namespace \"default\": it already exists\n" +
+		"Try: another name, none to generate one, or first: drover delete pi\n-- exit code 1 --\n"
 	if diff := cmp.Diff(want, bench.Transcript(Run(t.Context(), o))); diff != "" {
 		t.Errorf("transcript (-want +got):\n%s", diff)
 	}

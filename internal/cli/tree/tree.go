@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package tree is the command that shows a Volcano Job with its tasks, partitions and pods, or a JobFlow with its Jobs. Start reading
-// at Run; Text and FlowText are pure.
+// Package tree implements the tree command for Volcano Jobs and JobFlows. Start reading at Run.
 package tree
 
 import (
@@ -37,8 +36,8 @@ func NewCommand(f *command.Factory, run func(context.Context, *Options) error) *
 	return &cobra.Command{
 		Use:   "tree vcjob/NAME | jobflow/NAME",
 		Short: "Show a Volcano Job with its tasks and pods, or a JobFlow with its Jobs",
-		Long: `Show a Volcano Job with its tasks, partitions and pods. Pods that were made before any retry have attempt 1.
-Of a JobFlow it shows the Jobs, those that others depend on first, and what is waited for.
+		Long: `Show a Volcano Job with its tasks, partitions and pods. Pods created before the first retry are attempt 1.
+For a JobFlow, show its Jobs in dependency order, and what each step is waiting for.
 
 ` + command.ExitCodesHelp(command.ExitOK, command.ExitFailed, command.ExitDeleted, command.ExitUsage, command.ExitUnreachable),
 		Example: `  drover tree vcjob/train
@@ -49,7 +48,7 @@ Of a JobFlow it shows the Jobs, those that others depend on first, and what is w
 			case err != nil:
 				return &command.Error{Err: err, Code: command.ExitUsage}
 			case len(refs) != 1 || refs[0].Kind.Name != workload.VCJob && refs[0].Kind.Name != workload.JobFlow:
-				return command.Usagef("which one? Give vcjob/NAME or jobflow/NAME")
+				return command.Usagef("specify vcjob/NAME or jobflow/NAME")
 			}
 			o.Ref = refs[0]
 			return nil

@@ -1,9 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package vcctl is the command line of Volcano's users: vcctl and the small tools beside it, with Volcano's flags and columns. The
-// binary is one of them when it is called by its name. Whatever decides is elsewhere; here is only what they read and print.
-//
-// Start reading at NewCommand.
+// Package vcctl implements vcctl and Volcano's single-purpose tools, with Volcano's flags, help and columns. The drover binary
+// acts as one of them when invoked under its name. Start reading at NewCommand.
 package vcctl
 
 import (

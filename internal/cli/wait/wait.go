@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package wait is the command that waits until work has ended, and tells how by its exit code. Start reading at Run.
+// Package wait implements the wait command, and the progress output of all commands that wait. Start reading at Run.
 package wait
 
 import (
@@ -42,11 +42,15 @@ func NewCommand(f *command.Factory, run func(context.Context, *Options) error) *
 	o := &Options{Factory: f}
 	cmd := &cobra.Command{
 		Use:   "wait TARGET...",
-		Short: "Wait until work has ended; the exit code tells how",
-		Long: `Wait until every target has ended, then print how each one did, in the order in which they ended.
+		Short: "Wait for workloads to finish and exit with their result",
+		Long: `Wait for workloads to finish, and print the result of each as it does. For a failure, also report the last failed pod.
 
-A target is NAME or TYPE/NAME. What is suspended will not end by itself, so waiting for it ends at once.
-What is deleted meanwhile, even if it is created again, counts as deleted.
+TARGET is NAME (a Job) or TYPE/NAME. Waiting for a suspended workload returns at once. A workload that is deleted counts
+as deleted even if it is recreated. CronJobs never finish, so --all and --selector skip them.
+
+After two seconds, progress goes to standard error, including image pulls and the reason why a pod cannot start. The
+command tolerates an API server outage of up to two minutes.
+
 With several targets the exit code is the worst: timeout, then failed, deleted, suspended, succeeded.
 
 ` + command.ExitCodesHelp(command.ExitOK, command.ExitFailed, command.ExitStopped, command.ExitDeleted,
@@ -61,7 +65,7 @@ With several targets the exit code is the worst: timeout, then failed, deleted, 
 		RunE:              func(cmd *cobra.Command, _ []string) error { return run(cmd.Context(), o) },
 	}
 	o.Pick.AddFlags(cmd)
-	cmd.Flags().DurationVar(&o.Timeout, "timeout", 0, "give up after this long (default: never)")
+	cmd.Flags().DurationVar(&o.Timeout, "timeout", 0, "maximum time to wait (default: no limit)")
 	return cmd
 }
 
@@ -72,13 +76,13 @@ func (o *Options) parse(args []string) error {
 	}
 	for _, ref := range o.Pick.Refs {
 		if ref.Kind.Endless {
-			return command.Usagef("%s never ends: wait for one of its Jobs, which drover history %s/%s lists", ref, ref.Kind.Name, ref.Name)
+			return command.Usagef("%s never finishes: wait for one of its Jobs, which drover history %s/%s lists", ref, ref.Kind.Name, ref.Name)
 		}
 	}
 	named := len(o.Pick.Kinds)
 	o.Pick.Kinds = slices.DeleteFunc(o.Pick.Kinds, func(k *workload.Kind) bool { return k.Endless })
 	if named > 0 && len(o.Pick.Kinds) == 0 {
-		return command.Usagef("%s never end: wait for Jobs", strings.Join(args, ", "))
+		return command.Usagef("%s never finish: wait for Jobs", strings.Join(args, ", "))
 	}
 	return nil
 }
@@ -185,7 +189,7 @@ func Run(ctx context.Context, o *Options) error {
 		stop()
 		return &command.Error{
 			Doing: "waiting for " + progress.Remaining(),
-			Err:   fmt.Errorf("not ended after %s", o.Timeout),
+			Err:   fmt.Errorf("not finished after %s", o.Timeout),
 			Code:  command.ExitTimeout,
 		}
 	}
@@ -315,7 +319,7 @@ func Worse(a, b command.ExitCode) command.ExitCode {
 func LostPrinter(f *command.Factory) func(error) {
 	var once sync.Once
 	return func(err error) {
-		once.Do(func() { f.Printf("Lost the server, trying again: %s\n", command.Text(f, err)) })
+		once.Do(func() { f.Printf("Lost the connection to the API server, retrying: %s\n", command.Text(f, err)) })
 	}
 }
 

@@ -39,9 +39,9 @@ func TestFlags(t *testing.T) {
 		"a name":              {args: []string{"pi"}, want: wait.Options{Pick: pick.Pick{Refs: refs("pi")}}},
 		"names and a timeout": {args: []string{"job/a", "b", "--timeout", "90s"}, want: wait.Options{Pick: pick.Pick{Refs: refs("a", "b")}, Timeout: 90 * time.Second}},
 		"labels":              {args: []string{"-l", "x=y"}, want: wait.Options{Pick: pick.Pick{Kinds: []*workload.Kind{workload.Lookup("job"), workload.Lookup("vcjob"), workload.Lookup("jobflow")}, Selector: "x=y"}}},
-		"a CronJob":           {args: []string{"cronjob/backup"}, err: "cronjob.batch/backup never ends: wait for one of its Jobs, which drover history cronjob/backup lists"},
-		"CronJobs":            {args: []string{"cronjobs", "--all"}, err: "cronjobs never end: wait for Jobs"},
-		"nothing":             {err: "which one? Give NAME or TYPE/NAME, --selector or --all"},
+		"a CronJob":           {args: []string{"cronjob/backup"}, err: "cronjob.batch/backup never finishes: wait for one of its Jobs, which drover history cronjob/backup lists"},
+		"CronJobs":            {args: []string{"cronjobs", "--all"}, err: "cronjobs never finish: wait for Jobs"},
+		"nothing":             {err: "specify NAME or TYPE/NAME, --selector or --all"},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -182,7 +182,7 @@ func TestRun(t *testing.T) {
 		"a Job that takes too long": {
 			world: []runtime.Object{Job("pi", Wanting(5, 1), Running(1, 3, 0))}, targets: []string{"pi"}, timeout: time.Second,
 			scenes: []scene{after(time.Second)},
-			err:    "Error: waiting for job.batch/pi (Running, 3/5 done): not ended after 1s\n", code: command.ExitTimeout,
+			err:    "Error: waiting for job.batch/pi (Running, 3/5 done): not finished after 1s\n", code: command.ExitTimeout,
 		},
 		"several Jobs are told as they end, and the worst makes the exit code": {
 			world: []runtime.Object{Job("a"), Job("b"), Job("c"), Job("d", Suspended())}, targets: []string{"a", "b", "c", "d"},
@@ -231,7 +231,7 @@ func TestRun(t *testing.T) {
 			world: []runtime.Object{Job("a"), Job("b"), Job("c"), Job("d"), Job("e"), Job("f")}, all: true, timeout: 3 * time.Second,
 			scenes: []scene{after(3 * time.Second)},
 			err: "waiting for job.batch/a (Pending, 0/1 done), job.batch/b (Pending, 0/1 done), job.batch/c (Pending, 0/1 done), job.batch/d (Pending, 0/1 done) and 2 more, 2s so far\n" +
-				"Error: waiting for job.batch/a (Pending, 0/1 done), job.batch/b (Pending, 0/1 done), job.batch/c (Pending, 0/1 done), job.batch/d (Pending, 0/1 done) and 2 more: not ended after 3s\n",
+				"Error: waiting for job.batch/a (Pending, 0/1 done), job.batch/b (Pending, 0/1 done), job.batch/c (Pending, 0/1 done), job.batch/d (Pending, 0/1 done) and 2 more: not finished after 3s\n",
 			code: command.ExitTimeout,
 		},
 	}
@@ -338,7 +338,7 @@ func TestRunSurvivesABrokenConnection(t *testing.T) {
 		synctest.Wait()
 		current.Modify(Job("pi", Complete(time.Second)))
 		want := "-- standard output --\njob.batch/pi Complete\n-- standard error --\n" +
-			"Lost the server, trying again: connection refused\n-- exit code 0 --\n"
+			"Lost the connection to the API server, retrying: connection refused\n-- exit code 0 --\n"
 		if diff := cmp.Diff(want, bench.Transcript(<-done)); diff != "" {
 			t.Errorf("transcript (-want +got):\n%s", diff)
 		}

@@ -202,5 +202,5 @@ func cronJobName(arg string) (Ref, error) {
 	case arg == ref.Name: // without a type
 		return Ref{Kind: kind, Name: arg}, nil
 	}
-	return Ref{}, fmt.Errorf("%q is no CronJob: write NAME or %s/NAME", arg, kind.Name)
+	return Ref{}, fmt.Errorf("%q is not a CronJob: use NAME or %s/NAME", arg, kind.Name)
 }

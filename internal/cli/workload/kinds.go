@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package workload tells the commands about the kinds of work they list, await and change: how a kind is called, how to
-// reach it, and how to sum one object up in a line. A new kind is one more entry in Kinds and a file with its Summarize
-// function, which is pure: no client, no clock. Start reading at Kind.
+// Package workload describes each workload type to the commands: its names, its client and its one-line summary. To add a type,
+// add an entry to Kinds and a pure Summarize function. Start reading at Kind.
 package workload
 
 import (
@@ -126,11 +125,11 @@ func ParseRef(arg string) (Ref, error) {
 		typ, name = Kinds()[0].Name, arg
 	}
 	if name == "" || strings.Contains(name, "/") {
-		return Ref{}, fmt.Errorf("%q is not a name: write NAME or TYPE/NAME", arg)
+		return Ref{}, fmt.Errorf("%q is not a valid target: use NAME or TYPE/NAME", arg)
 	}
 	kind := Lookup(typ)
 	if kind == nil {
-		return Ref{}, fmt.Errorf("%q has an unknown type %q: known are %s", arg, typ, strings.Join(Names(), ", "))
+		return Ref{}, fmt.Errorf("%q has an unknown type %q: must be one of %s", arg, typ, strings.Join(Names(), ", "))
 	}
 	return Ref{Kind: kind, Name: name}, nil
 }

@@ -136,7 +136,7 @@ func PodFailure(pod *corev1.Pod) string {
 		return describe(text+restarts, strings.TrimSpace(last.Message))
 	}
 	if pod.Status.Phase == corev1.PodFailed {
-		return "no container says why"
+		return "no container reports a reason"
 	}
 	return ""
 }

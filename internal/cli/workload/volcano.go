@@ -49,7 +49,7 @@ func CreateVolcano(ctx context.Context, client kubernetes.Interface, version sch
 		return err
 	}
 	if err := json.Unmarshal(answer, o); err != nil {
-		return fmt.Errorf("reading the answer: %w", err)
+		return fmt.Errorf("decoding the response: %w", err)
 	}
 	return nil
 }

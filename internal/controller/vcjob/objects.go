@@ -85,7 +85,7 @@ func (s *jobSync) ensure(ctx context.Context, want plugin.Object) error {
 	case want.Keep:
 		return nil // provided by the user
 	default:
-		return fmt.Errorf("%w: %s is there already and belongs to nobody; delete it or rename the Job", errBlocked, describe(o))
+		return fmt.Errorf("%w: %s already exists and has no owner; delete it or rename the Job", errBlocked, describe(o))
 	}
 	if want.NeedsKeys {
 		if err := s.addKeys(o, have); err != nil {

@@ -195,7 +195,7 @@ func (d *decision) make() {
 		}
 		if e.foreign {
 			e.Waits = "another job has the name " + e.Job
-			d.warn(ReasonNameTaken, "%s: there is a job of that name that is not of this flow", e.Job)
+			d.warn(ReasonNameTaken, "%s: a job of that name exists and is not owned by this flow", e.Job)
 			continue
 		}
 		if e.Waits = d.waits(e); e.Waits != "" {
@@ -216,7 +216,7 @@ func (d *decision) make() {
 			d.warn(ReasonInvalidPatch, "%s waits: %v", e.Job, err)
 			continue
 		}
-		d.because("%s is to be made", e.Job)
+		d.because("%s is to be created", e.Job)
 		d.plan.Create = append(d.plan.Create, j)
 	}
 }

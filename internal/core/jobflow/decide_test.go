@@ -215,7 +215,7 @@ func TestDecide(t *testing.T) {
 			}())},
 			digest{
 				Waits:  map[string]string{"a": "another job has the name f-a"},
-				Events: []string{"NameTaken: f-a: there is a job of that name that is not of this flow"},
+				Events: []string{"NameTaken: f-a: a job of that name exists and is not owned by this flow"},
 			},
 		},
 		"a missing template is waited for": {
@@ -306,7 +306,7 @@ func TestDecide(t *testing.T) {
 		},
 		"a target is made before it is probed": {
 			Observed{Flow: withPhase(probed(http), flow.Pending), Templates: all},
-			digest{Create: []string{"f-a"}, Waits: map[string]string{"b": "waits for f-a to be made"}},
+			digest{Create: []string{"f-a"}, Waits: map[string]string{"b": "waits for f-a to be created"}},
 		},
 	}
 	for name, tc := range cases {
@@ -470,15 +470,15 @@ func TestValidate(t *testing.T) {
 				return f
 			}(),
 			[]string{
-				"spec.flows[1].dependsOn.probe.httpGetList[0].port: 70000 is no port: use 1 to 65535",
-				`spec.flows[1].dependsOn.probe.httpGetList[1].path: "/a b" has blanks`,
-				"spec.flows[1].dependsOn.probe.tcpSocketList[0].port: 0 is no port: use 1 to 65535",
+				"spec.flows[1].dependsOn.probe.httpGetList[0].port: 70000 is not a valid port: use 1 to 65535",
+				`spec.flows[1].dependsOn.probe.httpGetList[1].path: "/a b" contains whitespace`,
+				"spec.flows[1].dependsOn.probe.tcpSocketList[0].port: 0 is not a valid port: use 1 to 65535",
 				`spec.flows[1].dependsOn.probe.taskStatusList[0].phase: "Happy" is not known: use Pending, Running, Succeeded, Failed, Unknown`,
 			},
 		},
 		"a patch must say which task it means": {
 			newFlow(flow.Flow{Name: "a", Patch: &flow.Patch{JobSpec: batch.JobSpec{Tasks: []batch.TaskSpec{{Replicas: 2}}}}}),
-			[]string{"spec.flows[0].patch.jobSpec: tasks[0].name: which task of the template is meant? One without a name is called default and its position"},
+			[]string{"spec.flows[0].patch.jobSpec: tasks[0].name: required, to select a task of the template; unnamed tasks are called default0, default1 and so on"},
 		},
 	}
 	for name, tc := range cases {

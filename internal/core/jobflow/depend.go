@@ -61,7 +61,7 @@ func (d *decision) waits(e *entry) string {
 		case !probed:
 			open = append(open, target.Job)
 		case target.job == nil:
-			return "waits for " + target.Job + " to be made"
+			return "waits for " + target.Job + " to be created"
 		default:
 			if why := d.probe(e.spec.DependsOn.Probe, target); why != "" {
 				return why

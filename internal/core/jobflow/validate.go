@@ -50,18 +50,18 @@ const maxPort = 65535
 func validateProbe(p *flow.Probe, path string, add func(string, ...any)) {
 	for i, h := range p.HTTPGetList {
 		if h.Port < 0 || h.Port > maxPort {
-			add("%s.httpGetList[%d].port: %d is no port: use 1 to %d", path, i, h.Port, maxPort)
+			add("%s.httpGetList[%d].port: %d is not a valid port: use 1 to %d", path, i, h.Port, maxPort)
 		}
 		if strings.ContainsAny(h.Path, " \t\r\n") {
-			add("%s.httpGetList[%d].path: %q has blanks", path, i, h.Path)
+			add("%s.httpGetList[%d].path: %q contains whitespace", path, i, h.Path)
 		}
 		if name := h.HTTPHeader.Name; name != "" && len(validation.IsHTTPHeaderName(name)) > 0 {
-			add("%s.httpGetList[%d].httpHeader.name: %q is no name of a header", path, i, name)
+			add("%s.httpGetList[%d].httpHeader.name: %q is not a valid header name", path, i, name)
 		}
 	}
 	for i, s := range p.TCPSocketList {
 		if s.Port < 1 || s.Port > maxPort {
-			add("%s.tcpSocketList[%d].port: %d is no port: use 1 to %d", path, i, s.Port, maxPort)
+			add("%s.tcpSocketList[%d].port: %d is not a valid port: use 1 to %d", path, i, s.Port, maxPort)
 		}
 	}
 	for i, s := range p.TaskStatusList {
@@ -75,7 +75,7 @@ func validateProbe(p *flow.Probe, path string, add func(string, ...any)) {
 func patchProblem(p *flow.Patch) error {
 	for i := range p.JobSpec.Tasks {
 		if p.JobSpec.Tasks[i].Name == "" {
-			return fmt.Errorf("tasks[%d].name: which task of the template is meant? One without a name is called default and its position", i)
+			return fmt.Errorf("tasks[%d].name: required, to select a task of the template; unnamed tasks are called default0, default1 and so on", i)
 		}
 	}
 	diff, err := withoutNulls(p.JobSpec)

@@ -72,7 +72,7 @@ func (t *turn) resumeOrEnd(o order) bool {
 func (t *turn) endInto(phase batch.JobPhase) bool {
 	t.rest()
 	if alive := t.status.Terminating + t.status.Pending + t.status.Running; alive > 0 {
-		t.because("%s still to end", english.Plural(int(alive), "pod", ""))
+		t.because("%s still terminating", english.Plural(int(alive), "pod", ""))
 		return true
 	}
 	if !t.plan.DropObjects { // one write tells that they are gone as well

@@ -263,7 +263,7 @@ func (t *turn) takeUpRestart() bool {
 		return false
 	}
 	t.status.RetryCount++
-	t.to(batch.Restarting, "Interrupted", "a restart that was interrupted goes on (retry %d of %d)", t.status.RetryCount, t.maxRetry())
+	t.to(batch.Restarting, "Interrupted", "continuing an interrupted restart (retry %d of %d)", t.status.RetryCount, t.maxRetry())
 	return true
 }
 
@@ -320,7 +320,7 @@ func restarting(t *turn, o order) bool {
 			t.track(plugins)
 		}
 	default:
-		t.because("%s still to end", english.Plural(int(s.Terminating), "pod", ""))
+		t.because("%s still terminating", english.Plural(int(s.Terminating), "pod", ""))
 	}
 	return true
 }

@@ -292,6 +292,6 @@ func (h *happening) describe(t *turn) string {
 	case batch.TaskFailedEvent:
 		return fmt.Sprintf("containers of task %s were restarted %s or more", t.spec.Tasks[h.task].Name, english.Plural(int(t.spec.Tasks[h.task].MaxRetry), "time", ""))
 	default:
-		return "some pods run and others cannot be placed"
+		return "some pods run and others cannot be scheduled"
 	}
 }

@@ -38,7 +38,7 @@ func (t *turn) reconcile() {
 		return
 	}
 	if t.track(plugins); t.plan.Now {
-		t.because("what goes with the Job is noted before it is made")
+		t.because("controlled resources are recorded before they are created")
 		return
 	}
 	t.warnOfInvalidAnnotations()

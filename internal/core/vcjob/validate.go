@@ -322,7 +322,7 @@ func (v *validator) update(next, old *batch.Job) {
 	if spec.MinAvailable > total(spec) {
 		hint := ""
 		if spec.MinAvailable == old.Spec.MinAvailable {
-			hint = fmt.Sprintf(": it stays %d, as when the Job was made, unless the manifest says spec.minAvailable; %d is the most now", spec.MinAvailable, total(spec))
+			hint = fmt.Sprintf(": it stays %d, as when the Job was created, unless the manifest says spec.minAvailable; %d is the most now", spec.MinAvailable, total(spec))
 		}
 		v.add("job 'minAvailable' must not be greater than total replicas%s", hint)
 	}

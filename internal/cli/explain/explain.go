@@ -21,6 +21,7 @@ import (
 	"github.com/drover-dev/drover/internal/cli/pick"
 	"github.com/drover-dev/drover/internal/cli/printer"
 	"github.com/drover-dev/drover/internal/cli/workload"
+	"github.com/drover-dev/drover/internal/core/job"
 )
 
 // Options is what the command line asks for.
@@ -92,6 +93,9 @@ func explain(ctx context.Context, f *command.Factory, client kubernetes.Interfac
 			return "", err
 		}
 		v.Gone, _, _ = gone.Pods(f, namespace, v.Job) // what cannot be read is not known
+		if f.Target.IsPlane() {
+			v.MaxPendingPods = job.StandaloneMaxPendingPods
+		}
 		return JobText(v), nil
 	}
 	if ref.Kind.Name == workload.JobFlow {

@@ -29,6 +29,8 @@ type JobView struct {
 	Gone []*corev1.Pod // pods that are no more, as far as is known how they failed
 	Told *corev1.Event // the last warning about the Job itself; nil: there is none
 	Now  time.Time
+	// MaxPendingPods is the limit of the controller, if it is known.
+	MaxPendingPods int
 }
 
 // ObserveJob reads what the API server holds of one Job.
@@ -185,19 +187,21 @@ func next(v JobView) []string {
 	if job.ManagedElsewhere(j, false) {
 		return []string{fmt.Sprintf("it is managed by %s, not by this controller", *j.Spec.ManagedBy)}
 	}
-	ledger, err := job.NewLedger(j)
+	tracker, err := job.NewPodTracker(j)
 	if err != nil {
 		return []string{fmt.Sprintf("the controller cannot reconcile it: %v", err)}
 	}
 	for _, p := range v.Pods {
-		ledger.Observe(p)
+		tracker.Observe(p)
 	}
-	ledger.Fold()
+	tracker.Fold()
 	extras, problems := job.ExtrasOf(j)
-	plan := job.Decide(job.Observed{Job: j, Pods: ledger, Now: v.Now, Settled: true, Options: extras.On(job.DefaultOptions())})
+	options := extras.On(job.DefaultOptions())
+	options.MaxPendingPods = v.MaxPendingPods
+	plan := job.Decide(job.Observed{Job: j, Pods: tracker, Now: v.Now, Settled: true, Options: options})
 	if n := int(j.Status.Failed); len(plan.Create) > 0 && n > 0 && !slices.ContainsFunc(v.Pods, podstate.IsFinished) {
 		// The controller remembers when they ended.
-		delay := extras.On(job.DefaultOptions()).Backoff.Delay(n)
+		delay := options.Backoff.Delay(n)
 		return append(problems, fmt.Sprintf("the next pod starts %v after the last failure; the pods that failed are gone", delay))
 	}
 	return slices.Concat(plan.Because, problems)

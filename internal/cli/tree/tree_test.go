@@ -95,7 +95,7 @@ func TestExplainSaysWhatIsWaitedForAndWhatIsDue(t *testing.T) {
 	want := `j is Running since 2026-03-01T11:59:00Z (60s)
   because   enough pods are there: 2, needed 2
   pods      1 pending, 2 running
-  restarts  1 of the 3 with which it fails
+  restarts  1; the Job fails at maxRetry 3
   phases    Pending 11:58:00, Running 11:59:00
   podgroup  j-u: Running, needs 2 pods at once
   waiting   pod j-worker-1: 0/1 nodes are available: 1 Insufficient cpu.

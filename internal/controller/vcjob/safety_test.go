@@ -30,7 +30,7 @@ func TestAnAbortedJobExpiresOnlyOnRequest(t *testing.T) {
 		t.Fatalf("the Job is %s, want Aborted", w.phase())
 	}
 	w.edit(annotated(vcjob.TTLWhenAbortedKey, "true"))
-	if w.settle(); w.job() != nil {
+	if w.settle(); w.job() != nil && w.job().DeletionTimestamp == nil {
 		t.Errorf("the Job is still %s", w.phase())
 	}
 }

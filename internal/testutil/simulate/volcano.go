@@ -329,7 +329,7 @@ func (v *Volcano) MarkPod(namespace, name string, uid types.UID, annotations map
 	if err != nil {
 		return err
 	}
-	p, err := v.podWithUID(namespace, name, uid)
+	p, err := v.podToPatch(namespace, name, uid, "")
 	if err != nil {
 		return err
 	}

@@ -99,20 +99,6 @@ func (c *Client) JobTemplates(namespace string) *Kind[*flow.JobTemplate, *flow.J
 		func() *flow.JobTemplate { return &flow.JobTemplate{} }, func() *flow.JobTemplateList { return &flow.JobTemplateList{} })
 }
 
-// StoreJobStatus writes j.Status, provided that the stored Job has j's resource version, and returns the new version. It sends no
-// spec: the API server takes the stored one.
-func (c *Client) StoreJobStatus(ctx context.Context, j *batch.Job) (resourceVersion string, err error) {
-	stored, err := write(ctx, c.batch.Put().Namespace(j.Namespace).Resource("jobs").Name(j.Name).SubResource("status"), &batch.Job{
-		TypeMeta:   metav1.TypeMeta{APIVersion: batch.GroupVersion.String(), Kind: "Job"},
-		ObjectMeta: metav1.ObjectMeta{Namespace: j.Namespace, Name: j.Name, UID: j.UID, ResourceVersion: j.ResourceVersion},
-		Status:     j.Status,
-	})
-	if err != nil {
-		return "", err
-	}
-	return stored.ResourceVersion, nil
-}
-
 // CreatePodGroup stores a new PodGroup and returns it with what the API server has added to its metadata. What webhooks have changed is
 // left to the watch to tell.
 func (c *Client) CreatePodGroup(ctx context.Context, g *scheduling.PodGroup) (*scheduling.PodGroup, error) {

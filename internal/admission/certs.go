@@ -5,16 +5,11 @@ package admission
 import (
 	"bytes"
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
-	"crypto/x509/pkix"
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"math/big"
 	"net"
 	"strings"
 	"time"
@@ -22,82 +17,87 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/util/cert"
+
+	"github.com/drover-dev/drover/internal/certs"
 )
 
-// authorityKey is the key of the Secret for the certificates of the authorities that are believed, the newest first. It stands beside
-// the key pair that the newest one has signed.
-const authorityKey = "ca.crt"
+// caBundleKey is the Secret key of the trusted CAs. The first one signed the current certificate.
+const caBundleKey = "ca.crt"
 
-// handover is how long a new certificate is not shown after the API server was told of its authority: it hears of that by a watch.
+// handover is the delay between registering a new CA and serving its certificate, for API servers to observe the change.
 const handover = 10 * time.Second
 
-// ensureCertificate returns a key pair that is good for the time to come, and the authorities that are to be believed for it and for
-// those that are shown until then. It makes them where there are none.
-func (s *Server) ensureCertificate(ctx context.Context) (pair *tls.Certificate, authority []byte, err error) {
-	namespace, name, ok := strings.Cut(s.cfg.Secret, "/")
-	if !ok {
-		return nil, nil, fmt.Errorf("reading the name of the Secret of webhooks: %q is not namespace/name", s.cfg.Secret)
-	}
+// ensureCertificate returns the key pair to serve and the CA bundle to register. It creates or renews the Secret unless that is
+// maintained externally.
+func (s *Server) ensureCertificate(ctx context.Context) (pair *tls.Certificate, caBundle []byte, err error) {
+	namespace, name, _ := strings.Cut(s.cfg.Secret, "/")
 	secrets := s.client.CoreV1().Secrets(namespace)
 	secret, err := secrets.Get(ctx, name, metav1.GetOptions{})
-	missing := apierrors.IsNotFound(err)
-	if err != nil && !missing {
-		return nil, nil, fmt.Errorf("reading the Secret of webhooks: %w", err)
+	missing := apierrors.IsNotFound(err) && !s.cfg.ExternalCertificate
+	if missing {
+		secret = &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name}, Type: corev1.SecretTypeTLS}
+	} else if err != nil {
+		return nil, nil, fmt.Errorf("reading Secret %s: %w", s.cfg.Secret, err)
 	}
 	now := s.clock.Now()
-	if !missing {
-		pair, err := s.usable(secret.Data, now)
-		if err == nil {
-			return pair, secret.Data[authorityKey], nil
+	pair, invalid := s.loadCertificate(secret.Data, now)
+	if s.cfg.ExternalCertificate {
+		if invalid != nil {
+			return nil, nil, fmt.Errorf("loading the certificate in Secret %s: %w", s.cfg.Secret, invalid)
 		}
-		s.log.Info("Webhook certificate is made anew", "because", err)
+		return pair, secret.Data[caBundleKey], nil
 	}
-	data, err := s.newPair(now)
-	if err != nil {
-		return nil, nil, fmt.Errorf("making a webhook certificate: %w", err)
+	if invalid != nil {
+		// Other replicas serve the previous certificate until their next refresh, so its CA stays in the bundle.
+		previous := firstCertificate(secret.Data[caBundleKey])
+		if missing {
+			previous = s.registeredCA(ctx)
+		} else {
+			s.log.Info("Renewing the webhook certificate", "because", invalid)
+		}
+		if secret.Data, err = s.generateCertificate(now); err != nil {
+			return nil, nil, fmt.Errorf("generating a webhook certificate: %w", err)
+		}
+		secret.Data[caBundleKey] = append(secret.Data[caBundleKey], previous...)
+		if pair, err = s.loadCertificate(secret.Data, now); err != nil {
+			return nil, nil, fmt.Errorf("loading the new webhook certificate: %w", err)
+		}
 	}
-	// What other processes show until they look again is believed as well.
-	if missing {
-		data[authorityKey] = append(data[authorityKey], s.believed(ctx)...)
-		_, err = secrets.Create(ctx, &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name}, Type: corev1.SecretTypeTLS, Data: data}, metav1.CreateOptions{})
-	} else {
-		data[authorityKey] = append(data[authorityKey], firstBlock(secret.Data[authorityKey])...)
-		secret.Data = data
+	switch adopted := setOwners(secret, s.owners); {
+	case missing:
+		_, err = secrets.Create(ctx, secret, metav1.CreateOptions{})
+	case adopted || invalid != nil:
 		_, err = secrets.Update(ctx, secret, metav1.UpdateOptions{})
 	}
-	if err != nil { // perhaps another process was faster
-		return nil, nil, fmt.Errorf("storing the Secret of webhooks: %w", err)
+	if err != nil { // after a conflict with another replica, the retry uses its certificate
+		return nil, nil, fmt.Errorf("writing Secret %s: %w", s.cfg.Secret, err)
 	}
-	made, err := tls.X509KeyPair(data[corev1.TLSCertKey], data[corev1.TLSPrivateKeyKey])
-	if err != nil {
-		return nil, nil, fmt.Errorf("reading the new webhook certificate: %w", err)
-	}
-	return &made, data[authorityKey], nil
+	return pair, secret.Data[caBundleKey], nil
 }
 
-// use has a key pair shown now that the API server was told of the authorities to believe: at once where the one that is shown has
-// none of these, else when it has surely heard.
-func (s *Server) use(pair *tls.Certificate, authority []byte) {
+// useCertificate switches to pair after the handover, or immediately if caBundle does not trust the current certificate.
+func (s *Server) useCertificate(pair *tls.Certificate, caBundle []byte) {
 	now := s.clock.Now()
 	pool := x509.NewCertPool()
-	pool.AppendCertsFromPEM(authority)
+	pool.AppendCertsFromPEM(caBundle)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	believed := false
+	trusted := false
 	if s.pair != nil {
 		_, err := s.pair.Leaf.Verify(x509.VerifyOptions{Roots: pool, CurrentTime: now})
-		believed = err == nil
+		trusted = err == nil
 	}
 	switch {
-	case !believed || bytes.Equal(s.pair.Certificate[0], pair.Certificate[0]):
+	case !trusted || bytes.Equal(s.pair.Certificate[0], pair.Certificate[0]):
 		s.pair, s.next = pair, nil
 	case s.next == nil || !bytes.Equal(s.next.Certificate[0], pair.Certificate[0]):
 		s.next, s.nextAt = pair, now.Add(handover)
-		s.log.Info("Webhook certificate is to be changed", "in", handover, "until", pair.Leaf.NotAfter)
+		s.log.Info("Switching to a new webhook certificate", "in", handover, "until", pair.Leaf.NotAfter)
 	}
 }
 
-// certificate returns the key pair that is shown now.
+// certificate returns the key pair to serve now.
 func (s *Server) certificate() (*tls.Certificate, error) {
 	now := s.clock.Now()
 	s.mu.Lock()
@@ -111,18 +111,17 @@ func (s *Server) certificate() (*tls.Certificate, error) {
 	return s.pair, nil
 }
 
-// believed returns the newest authority that the API server was told to believe, or nil. Where the Secret was deleted, only the API server
-// still knows it.
-func (s *Server) believed(ctx context.Context) []byte {
+// registeredCA returns the newest CA of the webhook configuration, or nil.
+func (s *Server) registeredCA(ctx context.Context) []byte {
 	known, err := s.client.AdmissionregistrationV1().MutatingWebhookConfigurations().Get(ctx, s.cfg.Name, metav1.GetOptions{})
 	if err != nil || len(known.Webhooks) == 0 {
 		return nil
 	}
-	return firstBlock(known.Webhooks[0].ClientConfig.CABundle)
+	return firstCertificate(known.Webhooks[0].ClientConfig.CABundle)
 }
 
-// firstBlock returns the first certificate of a list.
-func firstBlock(list []byte) []byte {
+// firstCertificate returns the first certificate of a list.
+func firstCertificate(list []byte) []byte {
 	block, _ := pem.Decode(list)
 	if block == nil {
 		return nil
@@ -130,29 +129,29 @@ func firstBlock(list []byte) []byte {
 	return pem.EncodeToMemory(block)
 }
 
-// usable returns the key pair in data if it is good here for a third of its life at least.
-func (s *Server) usable(data map[string][]byte, now time.Time) (*tls.Certificate, error) {
+// loadCertificate returns the key pair in data, unless it is invalid for this server or due for renewal.
+func (s *Server) loadCertificate(data map[string][]byte, now time.Time) (*tls.Certificate, error) {
 	pair, err := tls.X509KeyPair(data[corev1.TLSCertKey], data[corev1.TLSPrivateKeyKey])
 	if err != nil {
 		return nil, err
 	}
 	leaf := pair.Leaf
-	if now.Add(s.cfg.Life / 3).After(leaf.NotAfter) {
-		return nil, fmt.Errorf("it ends on %s", leaf.NotAfter.Format(time.DateOnly))
+	if !s.cfg.ExternalCertificate && now.Add(s.cfg.Life/3).After(leaf.NotAfter) {
+		return nil, fmt.Errorf("the certificate expires on %s", leaf.NotAfter.Format(time.DateOnly))
 	}
 	pool := x509.NewCertPool()
-	if !pool.AppendCertsFromPEM(data[authorityKey]) {
-		return nil, errors.New("it has no authority")
+	if !pool.AppendCertsFromPEM(data[caBundleKey]) {
+		return nil, errors.New("the key " + caBundleKey + " holds no CA certificate")
 	}
-	for _, host := range s.hosts() {
-		if _, err := leaf.Verify(x509.VerifyOptions{DNSName: host, Roots: pool, CurrentTime: now}); err != nil {
-			return nil, err
-		}
+	chain := x509.NewCertPool()
+	chain.AppendCertsFromPEM(data[corev1.TLSCertKey])
+	if _, err := leaf.Verify(x509.VerifyOptions{DNSName: s.hosts()[0], Roots: pool, Intermediates: chain, CurrentTime: now}); err != nil {
+		return nil, err
 	}
 	return &pair, nil
 }
 
-// hosts are the names and addresses under which the API server reaches this process.
+// hosts returns the names of this server. The API server verifies the first.
 func (s *Server) hosts() []string {
 	if namespace, name, ok := strings.Cut(s.cfg.Service, "/"); ok {
 		return []string{name + "." + namespace + ".svc", name + "." + namespace, name + "." + namespace + ".svc.cluster.local"}
@@ -160,7 +159,7 @@ func (s *Server) hosts() []string {
 	return []string{s.address().IP.String()}
 }
 
-// address returns where this process can be reached on its own machine.
+// address returns the local address of the server.
 func (s *Server) address() *net.TCPAddr {
 	a := *s.listener.Addr().(*net.TCPAddr)
 	if a.IP.IsUnspecified() {
@@ -169,50 +168,28 @@ func (s *Server) address() *net.TCPAddr {
 	return &a
 }
 
-// newPair makes an authority that signs one certificate and is then forgotten.
-func (s *Server) newPair(now time.Time) (map[string][]byte, error) {
-	caKey, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+// generateCertificate returns the data of a new Secret. The CA signs one certificate, and its key is discarded.
+func (s *Server) generateCertificate(now time.Time) (map[string][]byte, error) {
+	ca, err := certs.NewCA("drover webhooks", now)
 	if err != nil {
 		return nil, err
 	}
-	begin, end := now.Add(-time.Hour), now.Add(s.cfg.Life)
-	ca := &x509.Certificate{
-		SerialNumber: big.NewInt(now.UnixNano()), Subject: pkix.Name{CommonName: "drover webhooks"}, NotBefore: begin, NotAfter: end,
-		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
-	}
-	caDER, err := x509.CreateCertificate(rand.Reader, ca, ca, caKey.Public(), caKey)
-	if err != nil {
-		return nil, err
-	}
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		return nil, err
-	}
-	leaf := &x509.Certificate{
-		SerialNumber: big.NewInt(now.UnixNano() + 1), Subject: pkix.Name{CommonName: "drover-webhook"}, NotBefore: begin, NotAfter: end,
-		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
-	}
+	cfg := cert.Config{CommonName: "drover-webhook", Usages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}}
 	for _, host := range s.hosts() {
 		if ip := net.ParseIP(host); ip != nil {
-			leaf.IPAddresses = append(leaf.IPAddresses, ip)
+			cfg.AltNames.IPs = append(cfg.AltNames.IPs, ip)
 		} else {
-			leaf.DNSNames = append(leaf.DNSNames, host)
+			cfg.AltNames.DNSNames = append(cfg.AltNames.DNSNames, host)
 		}
 	}
-	leafDER, err := x509.CreateCertificate(rand.Reader, leaf, ca, key.Public(), caKey)
+	leaf, err := ca.Issue(cfg, now, s.cfg.Life)
 	if err != nil {
 		return nil, err
 	}
-	keyDER, err := x509.MarshalPKCS8PrivateKey(key)
+	caPEM, err := cert.EncodeCertificates(ca.Cert)
 	if err != nil {
 		return nil, err
 	}
-	encode := func(kind string, der []byte) []byte {
-		var b bytes.Buffer
-		_ = pem.Encode(&b, &pem.Block{Type: kind, Bytes: der}) // a buffer takes everything
-		return b.Bytes()
-	}
-	return map[string][]byte{
-		authorityKey: encode("CERTIFICATE", caDER), corev1.TLSCertKey: encode("CERTIFICATE", leafDER), corev1.TLSPrivateKeyKey: encode("PRIVATE KEY", keyDER),
-	}, nil
+	certPEM, keyPEM, err := leaf.PEM()
+	return map[string][]byte{caBundleKey: caPEM, corev1.TLSCertKey: certPEM, corev1.TLSPrivateKeyKey: keyPEM}, err
 }

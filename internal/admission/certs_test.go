@@ -109,8 +109,8 @@ func (h *hooked) start(cfg Config) *Server {
 // retry lets the pause pass that follows a write which did not work.
 func (h *hooked) retry() {
 	h.t.Helper()
-	if h.clock.dueBy(h.clock.Now().Add(retryPause)) > 0 {
-		h.pass(retryPause)
+	if h.clock.dueBy(h.clock.Now().Add(retryDelay)) > 0 {
+		h.pass(retryDelay)
 	}
 }
 

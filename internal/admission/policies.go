@@ -12,37 +12,39 @@ import (
 	"k8s.io/utils/ptr"
 )
 
-// Policy is a rule for new objects that the API server carries out by itself. Its expressions are CEL.
+// Policy is an admission policy for new objects, which the API server evaluates itself. Its expressions are CEL.
 type Policy struct {
-	// Name is that of the policy, behind that of the webhook configurations.
+	// Name is appended to the name of the webhook configurations. The roles in deploy must list the result.
 	Name string
-	// Group, Version and Resource say for which objects.
+	// Group, Version and Resource select the requests.
 	Group, Version, Resource string
-	// Conditions say, all of them together, which of the objects are meant.
+	// Conditions must all hold for the policy to apply.
 	Conditions []string
-	// Rules must hold for these. None: the policy changes them instead.
+	// Rules are the validations. A policy without any is a mutating policy.
 	Rules []admissionregistrationv1.Validation
-	// Patch is the list of changes to each of them.
+	// Patch is the JSON patch expression of a mutating policy.
 	Patch string
 }
 
-// registerPolicies makes the API server's policies what they should be. Where it does not know such policies there are none.
-func (s *Server) registerPolicies(ctx context.Context) error {
+// registerPolicies creates or updates the policies. It returns the names of those that the API server does not support or permit.
+func (s *Server) registerPolicies(ctx context.Context) (missing []string, err error) {
 	for _, p := range s.cfg.Policies {
 		register := s.registerRules
 		if len(p.Rules) == 0 {
 			register = s.registerPatch
 		}
-		err := register(ctx, p, s.cfg.Name+"-"+p.Name)
-		if apierrors.IsNotFound(err) {
-			s.log.Debug("The API server has no such policies", "policy", p.Name, "err", err)
-			continue
-		}
-		if err != nil {
-			return fmt.Errorf("registering the policy %q: %w", p.Name, err)
+		switch err := register(ctx, p, s.cfg.Name+"-"+p.Name); {
+		case apierrors.IsNotFound(err):
+			s.log.Debug("The API server does not support this admission policy", "policy", p.Name, "err", err)
+			missing = append(missing, p.Name)
+		case apierrors.IsForbidden(err):
+			s.log.Warn("No permission to register an admission policy", "policy", p.Name, "err", err)
+			missing = append(missing, p.Name)
+		case err != nil:
+			return nil, fmt.Errorf("registering the policy %q: %w", p.Name, err)
 		}
 	}
-	return nil
+	return missing, nil
 }
 
 func (s *Server) registerRules(ctx context.Context, p Policy, name string) error {
@@ -50,13 +52,13 @@ func (s *Server) registerRules(ctx context.Context, p Policy, name string) error
 	spec := admissionregistrationv1.ValidatingAdmissionPolicySpec{
 		MatchConstraints: s.matches(p), MatchConditions: p.conditions(), Validations: p.Rules, FailurePolicy: ptr.To(admissionregistrationv1.Fail),
 	}
-	policy := &admissionregistrationv1.ValidatingAdmissionPolicy{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: spec}
+	policy := &admissionregistrationv1.ValidatingAdmissionPolicy{ObjectMeta: s.objectMeta(name), Spec: spec}
 	if err := ensure(ctx, policies, policy, func(o *admissionregistrationv1.ValidatingAdmissionPolicy) *admissionregistrationv1.ValidatingAdmissionPolicySpec {
 		return &o.Spec
 	}); err != nil {
 		return err
 	}
-	binding := &admissionregistrationv1.ValidatingAdmissionPolicyBinding{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: admissionregistrationv1.ValidatingAdmissionPolicyBindingSpec{PolicyName: name, ValidationActions: []admissionregistrationv1.ValidationAction{admissionregistrationv1.Deny}}}
+	binding := &admissionregistrationv1.ValidatingAdmissionPolicyBinding{ObjectMeta: s.objectMeta(name), Spec: admissionregistrationv1.ValidatingAdmissionPolicyBindingSpec{PolicyName: name, ValidationActions: []admissionregistrationv1.ValidationAction{admissionregistrationv1.Deny}}}
 	return ensure(ctx, bindings, binding, func(o *admissionregistrationv1.ValidatingAdmissionPolicyBinding) *admissionregistrationv1.ValidatingAdmissionPolicyBindingSpec {
 		return &o.Spec
 	})
@@ -71,22 +73,22 @@ func (s *Server) registerPatch(ctx context.Context, p Policy, name string) error
 			PatchType: admissionregistrationv1.PatchTypeJSONPatch, JSONPatch: &admissionregistrationv1.JSONPatch{Expression: p.Patch},
 		}},
 	}
-	policy := &admissionregistrationv1.MutatingAdmissionPolicy{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: spec}
+	policy := &admissionregistrationv1.MutatingAdmissionPolicy{ObjectMeta: s.objectMeta(name), Spec: spec}
 	if err := ensure(ctx, policies, policy, func(o *admissionregistrationv1.MutatingAdmissionPolicy) *admissionregistrationv1.MutatingAdmissionPolicySpec {
 		return &o.Spec
 	}); err != nil {
 		return err
 	}
-	binding := &admissionregistrationv1.MutatingAdmissionPolicyBinding{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: admissionregistrationv1.MutatingAdmissionPolicyBindingSpec{PolicyName: name}}
+	binding := &admissionregistrationv1.MutatingAdmissionPolicyBinding{ObjectMeta: s.objectMeta(name), Spec: admissionregistrationv1.MutatingAdmissionPolicyBindingSpec{PolicyName: name}}
 	return ensure(ctx, bindings, binding, func(o *admissionregistrationv1.MutatingAdmissionPolicyBinding) *admissionregistrationv1.MutatingAdmissionPolicyBindingSpec {
 		return &o.Spec
 	})
 }
 
-// matches says for which requests p is, with all that the API server would fill in.
+// matches returns the match constraints of p, with the API server's defaults filled in.
 func (s *Server) matches(p Policy) *admissionregistrationv1.MatchResources {
 	return &admissionregistrationv1.MatchResources{
-		NamespaceSelector: s.namespaces(), ObjectSelector: &metav1.LabelSelector{}, MatchPolicy: ptr.To(admissionregistrationv1.Equivalent),
+		NamespaceSelector: s.namespaceSelector(nil), ObjectSelector: &metav1.LabelSelector{}, MatchPolicy: ptr.To(admissionregistrationv1.Equivalent),
 		ResourceRules: []admissionregistrationv1.NamedRuleWithOperations{{RuleWithOperations: admissionregistrationv1.RuleWithOperations{
 			Operations: []admissionregistrationv1.OperationType{admissionregistrationv1.Create},
 			Rule: admissionregistrationv1.Rule{

@@ -45,11 +45,11 @@ func TestWebhooksAreServedOnWhenTheProcessEndsThatWasAsked(t *testing.T) {
 	h := newHooked(t)
 	first := h.start(Config{})
 	last := h.start(Config{})
-	h.clock.Step(standInPeriod)
+	h.clock.Step(peerCheckPeriod)
 	h.mustAsk(last)
 	h.stops[last]()
 	before := h.clock.made()
-	h.clock.Step(standInPeriod)
+	h.clock.Step(peerCheckPeriod)
 	h.await("the other one has registered", func() bool { return h.clock.made() > before })
 	h.mustAsk(first)
 }

@@ -5,17 +5,15 @@ package admission
 import (
 	"context"
 	"crypto/tls"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"net"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
-	admissionv1 "k8s.io/api/admission/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/utils/clock"
@@ -23,7 +21,7 @@ import (
 	"github.com/drover-dev/drover/internal/config"
 )
 
-// Config says where webhooks are served.
+// Config configures a Server.
 type Config struct {
 	// Listen is the address to listen on, "host:port"; port 0 is a free one.
 	Listen string
@@ -32,15 +30,21 @@ type Config struct {
 	Service string
 	// Secret is "namespace/name" of the Secret that holds key and certificates; several processes share it.
 	Secret string
+	// ExternalCertificate means that Secret is only read.
+	ExternalCertificate bool
+	// Owner names the ClusterRole that owns every object the server creates; "" means none.
+	Owner string
+	// ShutdownDelay is how long the server keeps serving after Run is canceled, while its Service stops routing to it.
+	ShutdownDelay time.Duration
 	// Name is the name of the webhook configurations; "" means config.WebhooksName.
 	Name string
-	// Namespaces are those about whose objects the API server asks; none: all.
+	// Namespaces limits the webhooks and policies to these namespaces; empty means all.
 	Namespaces []string
-	// Policies are rules that the API server is to carry out by itself.
+	// Policies are registered along with the webhooks.
 	Policies []Policy
-	// Life is how long certificates are good; 0 means 90 days. They are renewed when a third of it is left.
+	// Life is the lifetime of a certificate; 0 means 90 days. It is renewed when a third is left.
 	Life time.Duration
-	// Check is how often certificates and registration are looked at; 0 means 10 minutes.
+	// Check is the interval between refreshes of certificate and registration; 0 means 10 minutes.
 	Check time.Duration
 }
 
@@ -60,43 +64,6 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// Webhook answers for one path.
-type Webhook struct {
-	// Name is that of the webhook, as it stands in refusals: "validatejob.volcano.sh".
-	Name string
-	Path string // "/jobs/validate"
-	// Group, Version, Resource and Operations say for which requests the API server asks.
-	Group, Version, Resource string
-	Operations               []admissionv1.Operation
-	// Condition says in CEL for which of them; "": for all.
-	Condition string
-	// Mutates says that Answer may change the object.
-	Mutates bool
-	// FailOpen admits requests unchanged when the webhook cannot be reached.
-	FailOpen bool
-	// NamespaceSelector and ObjectSelector narrow the matching requests; nil matches all.
-	NamespaceSelector, ObjectSelector *metav1.LabelSelector
-	// FallbackFor names a Policy. If set, the webhook is registered only where that policy cannot be.
-	FallbackFor string
-	// Answer decides. An error means that the request is no such object.
-	Answer func(ctx context.Context, r *admissionv1.AdmissionRequest) (Answer, error)
-}
-
-// Answer is what becomes of a request.
-type Answer struct {
-	// Problems are why it is refused; none: it is not.
-	Problems []string
-	// Patch are the changes to the object.
-	Patch []Operation
-}
-
-// Operation is one operation of a JSON patch.
-type Operation struct {
-	Op    string `json:"op"`
-	Path  string `json:"path"`
-	Value any    `json:"value,omitempty"`
-}
-
 // Server serves webhooks.
 type Server struct {
 	cfg      Config
@@ -106,16 +73,19 @@ type Server struct {
 	log      *slog.Logger
 	listener net.Listener
 	ready    chan struct{}
+	draining atomic.Bool
+	owners   []metav1.OwnerReference // used only by the goroutine of Run
 
 	mu     sync.Mutex
-	pair   *tls.Certificate // that is shown
-	next   *tls.Certificate // that is shown from nextAt on; nil: none
+	pair   *tls.Certificate // served now
+	next   *tls.Certificate // served from nextAt on, if not nil
 	nextAt time.Time
 }
 
-// New returns a server that listens already and answers nothing yet.
+// New binds the listen address. Requests are served once Run is called.
 func New(cfg Config, hooks []Webhook, client kubernetes.Interface, c clock.WithTicker, log *slog.Logger) (*Server, error) {
 	cfg = cfg.withDefaults()
+	registerMetrics()
 	listener, err := net.Listen("tcp", cfg.Listen)
 	if err != nil {
 		return nil, fmt.Errorf("listening for webhooks on %s: %w", cfg.Listen, err)
@@ -123,17 +93,17 @@ func New(cfg Config, hooks []Webhook, client kubernetes.Interface, c clock.WithT
 	return &Server{cfg: cfg, hooks: hooks, client: client, clock: c, log: log, listener: listener, ready: make(chan struct{})}, nil
 }
 
-// Ready is closed once the API server knows of the webhooks.
+// Ready is closed once the webhooks are registered.
 func (s *Server) Ready() <-chan struct{} { return s.ready }
 
 const (
-	// retryPause is how long a certificate or registration that could not be written waits for the next try.
-	retryPause = time.Second
-	// standInPeriod is how often it is looked whether the process that the API server asks still answers.
-	standInPeriod = 5 * time.Second
+	// retryDelay is the delay after a failed refresh.
+	retryDelay = time.Second
+	// peerCheckPeriod is the interval between checks of the registered replica, without a Service.
+	peerCheckPeriod = 5 * time.Second
 )
 
-// Run serves until ctx ends, and returns when everything it started has ended.
+// Run serves until ctx is canceled, and waits for its goroutines.
 func (s *Server) Run(ctx context.Context) error {
 	mux := http.NewServeMux()
 	for _, h := range s.hooks {
@@ -151,13 +121,13 @@ func (s *Server) Run(ctx context.Context) error {
 		}
 	})
 	defer serving.Wait()
-	defer func() { _ = server.Close() }() // ServeTLS tells what matters
+	defer s.shutdown(context.WithoutCancel(ctx), server)
 
-	var others <-chan time.Time
-	if s.cfg.Service == "" { // which would know who answers
-		ticker := s.clock.NewTicker(standInPeriod)
+	var peerChecks <-chan time.Time
+	if s.cfg.Service == "" { // a Service fails over by itself
+		ticker := s.clock.NewTicker(peerCheckPeriod)
 		defer ticker.Stop()
-		others = ticker.C()
+		peerChecks = ticker.C()
 	}
 	known := false
 	for {
@@ -166,21 +136,21 @@ func (s *Server) Run(ctx context.Context) error {
 		case ctx.Err() != nil:
 			return nil
 		case err != nil:
-			s.log.Warn("Webhooks are not registered, to be tried again", "err", err)
-			wait = retryPause
+			s.log.Warn("Registering the webhooks failed, retrying", "err", err)
+			wait = retryDelay
 		case !known:
 			known = true
 			close(s.ready)
 			s.log.Info("Webhooks are served", "address", s.listener.Addr().String())
 		}
-		if err := s.rest(ctx, wait, others, failed); err != nil || ctx.Err() != nil {
+		if err := s.awaitRefresh(ctx, wait, peerChecks, failed); err != nil || ctx.Err() != nil {
 			return err
 		}
 	}
 }
 
-// rest returns when it is time to refresh, when ctx ends, or with what comes from failed.
-func (s *Server) rest(ctx context.Context, wait time.Duration, others <-chan time.Time, failed <-chan error) error {
+// awaitRefresh returns when a refresh is due, ctx is canceled or the HTTP server fails.
+func (s *Server) awaitRefresh(ctx context.Context, wait time.Duration, peerChecks <-chan time.Time, failed <-chan error) error {
 	timer := s.clock.NewTimer(wait)
 	defer timer.Stop()
 	for {
@@ -191,78 +161,49 @@ func (s *Server) rest(ctx context.Context, wait time.Duration, others <-chan tim
 			return nil
 		case <-timer.C():
 			return nil
-		case <-others:
-			if address := s.silent(ctx); address != "" {
-				s.log.Info("Another process does not answer for its webhooks any more; this one does", "address", address)
+		case <-peerChecks:
+			if address := s.unreachablePeer(ctx); address != "" {
+				s.log.Info("The registered webhook replica is unreachable, taking over", "address", address)
 				return nil
 			}
 		}
 	}
 }
 
-// refresh makes certificate and registration what they should be.
+// refresh brings the certificate, the policies and the webhook configurations up to date.
 func (s *Server) refresh(ctx context.Context) error {
-	pair, authority, err := s.ensureCertificate(ctx)
+	if err := s.resolveOwner(ctx); err != nil {
+		return err
+	}
+	pair, caBundle, err := s.ensureCertificate(ctx)
 	if err != nil {
 		return err
 	}
-	if err := s.register(ctx, authority); err != nil {
+	missing, err := s.registerPolicies(ctx)
+	if err != nil {
 		return err
 	}
-	if err := s.registerPolicies(ctx); err != nil {
+	if _, err := s.certificate(); err != nil { // on the first start, calls can arrive before register returns
+		s.useCertificate(pair, caBundle)
+	}
+	if err := s.register(ctx, caBundle, missing); err != nil {
 		return err
 	}
-	s.use(pair, authority)
+	s.useCertificate(pair, caBundle)
+	certificateExpiry.WithLabelValues(s.cfg.Name).Set(float64(pair.Leaf.NotAfter.Unix()))
 	return nil
 }
 
-// maxReview bounds the size of a request.
-const maxReview = 8 << 20
-
-func (s *Server) serve(w http.ResponseWriter, r *http.Request, h Webhook) {
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxReview))
-	if err != nil {
-		http.Error(w, err.Error(), http.StatusBadRequest)
-		return
+// shutdown stops the server. Endpoint removal races with pod termination, so behind a Service it first serves for ShutdownDelay and
+// then completes the requests in flight.
+func (s *Server) shutdown(ctx context.Context, server *http.Server) {
+	if s.cfg.Service != "" && s.cfg.ShutdownDelay > 0 {
+		delay := s.clock.NewTimer(s.cfg.ShutdownDelay)
+		s.draining.Store(true)
+		<-delay.C()
+		ctx, cancel := context.WithTimeout(ctx, timeoutSeconds*time.Second)
+		defer cancel()
+		_ = server.Shutdown(ctx) // Close ends whatever is left
 	}
-	var review admissionv1.AdmissionReview
-	if err := json.Unmarshal(body, &review); err != nil || review.Request == nil {
-		http.Error(w, "the body is no AdmissionReview with a request", http.StatusBadRequest)
-		return
-	}
-	var answer Answer
-	if !isGoing(review.Request) {
-		answer, err = h.Answer(r.Context(), review.Request)
-	}
-	response := &admissionv1.AdmissionResponse{UID: review.Request.UID, Allowed: err == nil && len(answer.Problems) == 0}
-	switch {
-	case err != nil:
-		response.Result = &metav1.Status{Message: err.Error(), Code: http.StatusBadRequest, Reason: metav1.StatusReasonBadRequest}
-	case !response.Allowed:
-		response.Result = &metav1.Status{Message: joinProblems(answer.Problems), Code: http.StatusForbidden, Reason: metav1.StatusReasonForbidden}
-	case len(answer.Patch) > 0:
-		patch, err := json.Marshal(answer.Patch)
-		if err != nil {
-			http.Error(w, err.Error(), http.StatusInternalServerError)
-			return
-		}
-		kind := admissionv1.PatchTypeJSONPatch
-		response.Patch, response.PatchType = patch, &kind
-	}
-	w.Header().Set("Content-Type", "application/json")
-	reply := admissionv1.AdmissionReview{TypeMeta: review.TypeMeta, Response: response}
-	if err := json.NewEncoder(w).Encode(reply); err != nil {
-		s.log.Debug("Answer was not taken", "path", h.Path, "err", err)
-	}
-}
-
-func joinProblems(problems []string) string {
-	text := ""
-	for i, p := range problems {
-		if i > 0 {
-			text += "; "
-		}
-		text += p
-	}
-	return text
+	_ = server.Close() // ServeTLS reports listener errors
 }

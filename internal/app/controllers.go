@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package app builds the parts of Drover from a configuration and runs them together. Every wire between parts is drawn here.
+// Package app wires Drover's controllers and webhooks together and runs them.
 //
-// Start reading at NewControllers.
+// Start reading at NewControllers, and at Manager for the drover-controller process.
 package app
 
 import (
@@ -23,16 +23,16 @@ import (
 	"github.com/drover-dev/drover/internal/kubeclient/eventqueue"
 )
 
-// resync is how often the caches tell everything again. Nothing depends on it.
+// resync is the informer resync period. No controller depends on it.
 const resync = 12 * time.Hour
 
-// part is something that runs.
+// part is a component with a lifecycle.
 type part interface {
 	Run(ctx context.Context) error
 	Ready() <-chan struct{}
 }
 
-// Controllers are the controllers of all kinds, on one set of caches.
+// Controllers runs the enabled controllers on one set of informers.
 type Controllers struct {
 	kinds  *informers.KubeCaches
 	events record.EventBroadcaster
@@ -44,7 +44,7 @@ type Controllers struct {
 	log    *slog.Logger
 }
 
-// NewControllers returns the controllers that cfg asks for, on the API server that rc means. It starts nothing.
+// NewControllers builds the controllers that cfg enables. It starts nothing.
 func NewControllers(cfg config.Controllers, rc *rest.Config, log *slog.Logger) (*Controllers, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -52,7 +52,7 @@ func NewControllers(cfg config.Controllers, rc *rest.Config, log *slog.Logger) (
 	cfg.Namespaces = eachOnce(cfg.Namespaces)
 	client, err := kubernetes.NewForConfig(controllerConfig(cfg, rc))
 	if err != nil {
-		return nil, fmt.Errorf("connecting the controllers: %w", err)
+		return nil, fmt.Errorf("creating the API client: %w", err)
 	}
 	c := &Controllers{
 		kinds:  informers.NewKubeCaches(client, resync, cfg.Namespaces),
@@ -83,7 +83,7 @@ func (c *Controllers) add(name string, p part) {
 	c.order = append(c.order, name)
 }
 
-// controllerConfig returns rc as controllers use it: the compact encoding, and no limit of their own unless asked for.
+// controllerConfig returns a copy of rc that uses protobuf and has no client-side rate limit unless cfg sets one.
 func controllerConfig(cfg config.Controllers, rc *rest.Config) *rest.Config {
 	rc = rest.CopyConfig(rc)
 	rc.ContentType = "application/vnd.kubernetes.protobuf"
@@ -96,10 +96,12 @@ func controllerConfig(cfg config.Controllers, rc *rest.Config) *rest.Config {
 	return rest.AddUserAgent(rc, "drover-controller")
 }
 
-// Run works until ctx ends or a controller fails, and returns when everything it started has ended.
+// Run blocks until ctx is canceled or a controller fails, and waits for its goroutines.
 func (c *Controllers) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	registerMetrics()
+	defer controllersReady.Set(0)
 	c.events.StartRecordingToSink(c.sink)
 	defer c.events.Shutdown()
 	c.kinds.Start(ctx.Done())
@@ -138,8 +140,9 @@ func (c *Controllers) awaitReady(ctx context.Context) {
 			return
 		}
 	}
+	controllersReady.Set(1)
 	close(c.ready)
 }
 
-// Ready is closed once every controller knows the cluster and works.
+// Ready is closed once every controller has synced its caches.
 func (c *Controllers) Ready() <-chan struct{} { return c.ready }

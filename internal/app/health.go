@@ -6,9 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"net/http"
 	"net/http/pprof"
+	"slices"
 	"sync"
 	"time"
 
@@ -17,18 +19,18 @@ import (
 
 // Health serves /healthz, /readyz and /metrics of a process.
 type Health struct {
-	server   *http.Server
-	listener net.Listener
-	done     sync.WaitGroup
+	server *http.Server
+	done   sync.WaitGroup
 
-	mu     sync.Mutex
-	checks map[string]func() error
+	// Live and Ready are the checks of /healthz and /readyz.
+	Live, Ready Checks
 }
 
-// NewHealth begins to serve on address; "" means not to. /readyz answers 503 until every check that SetCheck has given
-// returns nil. With profiling, /debug/pprof is served too.
+// NewHealth starts serving on address; "" disables the server. With profiling, it also serves /debug/pprof.
 func NewHealth(address string, profiling bool, log *slog.Logger) (*Health, error) {
-	h := &Health{checks: map[string]func() error{}}
+	registerMetrics()
+	h := &Health{}
+	h.Ready.Set(startupCheck, func() error { return errors.New("in progress") })
 	if address == "" {
 		return h, nil
 	}
@@ -38,14 +40,13 @@ func NewHealth(address string, profiling bool, log *slog.Logger) (*Health, error
 	}
 	mux := http.NewServeMux()
 	mux.Handle("GET /metrics", legacyregistry.Handler())
-	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
-	mux.HandleFunc("GET /readyz", h.ready)
+	mux.Handle("GET /healthz", &h.Live)
+	mux.Handle("GET /readyz", &h.Ready)
 	if profiling {
 		mux.HandleFunc("GET /debug/pprof/", pprof.Index)
 		mux.HandleFunc("GET /debug/pprof/profile", pprof.Profile)
 		mux.HandleFunc("GET /debug/pprof/trace", pprof.Trace)
 	}
-	h.listener = listener
 	h.server = &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second}
 	h.done.Go(func() {
 		if err := h.server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
@@ -56,27 +57,54 @@ func NewHealth(address string, profiling bool, log *slog.Logger) (*Health, error
 	return h, nil
 }
 
-// SetCheck makes /readyz ask check, which returns why the part of that name is not ready, or nil.
-func (h *Health) SetCheck(name string, check func() error) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.checks[name] = check
+const startupCheck = "startup"
+
+// Started reports that all readiness checks are set. /readyz fails until then.
+func (h *Health) Started() { h.Ready.Set(startupCheck, func() error { return nil }) }
+
+// Checks is an HTTP handler that responds with 503 if any of its checks fails. It is safe for concurrent use.
+type Checks struct {
+	mu     sync.Mutex
+	checks map[string]func() error
+	passed bool
 }
 
-func (h *Health) ready(w http.ResponseWriter, _ *http.Request) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	var problems []error
-	for name, check := range h.checks {
-		if err := check(); err != nil {
-			problems = append(problems, fmt.Errorf("%s: %w", name, err))
-		}
+// Set adds or replaces a check, which must not block.
+func (c *Checks) Set(name string, check func() error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.checks == nil {
+		c.checks = map[string]func() error{}
 	}
-	if err := errors.Join(problems...); err != nil {
+	c.checks[name] = check
+}
+
+// HasPassed reports whether any probe has succeeded so far.
+func (c *Checks) HasPassed() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.passed
+}
+
+func (c *Checks) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
+	if err := c.run(); err != nil {
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		return
 	}
 	fmt.Fprintln(w, "ok")
+}
+
+func (c *Checks) run() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var problems []error
+	for _, name := range slices.Sorted(maps.Keys(c.checks)) {
+		if err := c.checks[name](); err != nil {
+			problems = append(problems, fmt.Errorf("%s: %w", name, err))
+		}
+	}
+	c.passed = c.passed || len(problems) == 0
+	return errors.Join(problems...)
 }
 
 // Close stops serving.

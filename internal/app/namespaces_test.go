@@ -25,11 +25,11 @@ import (
 	"github.com/drover-dev/drover/internal/config"
 )
 
-// story is what becomes of a selection of namespaces: where there are rights, and what work was done.
+// story is what becomes of a selection of namespaces: where there are permissions, and what work was done.
 type story struct {
 	mu   sync.Mutex
 	open map[string]bool
-	err  error // of asking for rights
+	err  error // of asking for permissions
 	told []string
 }
 
@@ -67,7 +67,7 @@ func TestWorkIsDoneInTheNamespacesWhereThereAreRights(t *testing.T) {
 	cases := map[string]struct {
 		open   []string
 		err    error
-		events func(s *story) // what happens after a minute, between two looks at the rights
+		events func(s *story) // what happens after a minute, between two looks at the permissions
 		breaks bool           // the work ends with an error by itself after 30 s
 		want   []string
 	}{
@@ -110,11 +110,11 @@ func TestWorkIsDoneInTheNamespacesWhereThereAreRights(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := &story{open: map[string]bool{}, err: tc.err}
 				s.set(tc.err, tc.open...)
-				selected := &selection{rights: s, clock: clock.RealClock{}, log: slog.New(slog.DiscardHandler), namespaces: []string{"a", "b"}}
+				selected := &selection{permissions: s, clock: clock.RealClock{}, log: slog.New(slog.DiscardHandler), namespaces: []string{"a", "b"}}
 				ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 				defer cancel()
 				if tc.events != nil {
-					time.AfterFunc(time.Minute+rightsPeriod/2, func() { tc.events(s) })
+					time.AfterFunc(time.Minute+accessCheckPeriod/2, func() { tc.events(s) })
 				}
 				err := selected.run(ctx, func(ctx context.Context, namespaces []string) error {
 					in := strings.Join(namespaces, ",")

@@ -31,7 +31,7 @@ func TestControllersOfVolcanosKindsStartOnceTheAPIServerAnswers(t *testing.T) {
 		"though it meets an error of its own":       {http.StatusInternalServerError, ""},
 		"though it cannot be reached by a proxy":    {http.StatusServiceUnavailable, ""},
 		"though it takes too long for a proxy":      {http.StatusGatewayTimeout, ""},
-		"but not where they lack the rights for it": {http.StatusForbidden, "asking the API server for the kinds of scheduling.k8s.io/v1beta1: "},
+		"but not where they lack the rights for it": {http.StatusForbidden, "discovering the resources of scheduling.k8s.io/v1beta1: "},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {

@@ -64,6 +64,10 @@ type Controllers struct {
 	JobBatchPeriod time.Duration
 	// CronJobWorkers is the number of CronJobs to reconcile concurrently; 0 means the default.
 	CronJobWorkers int
+	// NoCronJobMetrics disables the metrics that have a series per CronJob.
+	NoCronJobMetrics bool
+	// MaxPendingPods limits the Pending pods of one Job; 0 means no limit. The standalone cluster sets it.
+	MaxPendingPods int
 	// Groups creates Workloads and PodGroups for Jobs, like the WorkloadWithJob feature gate.
 	Groups bool
 	// VCJobWorkers is the number of Volcano Jobs to reconcile concurrently; 0 means the default.
@@ -77,9 +81,7 @@ type Controllers struct {
 	SchedulerName string
 	// InstallKinds creates missing Volcano CRDs and the queues root and default.
 	InstallKinds bool
-	// EventsWait says that the API server holds events back in a rush, as a plane's does, so that many may have to wait here. Elsewhere
-	// they are written as client-go does it, which loses what it has no room for: a cluster of thousands of CronJobs has better uses for
-	// its API server than four events a start.
+	// EventsWait buffers events that client-go would drop during a burst. The standalone cluster sets it.
 	EventsWait bool
 	// QPS limits the requests a second to the API server; 0 means no limit, as API Priority and Fairness protects it.
 	QPS float32

@@ -1,24 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package release says which Drover this is.
+// Package release formats the version line of Drover's commands.
 package release
 
-import "runtime/debug"
+import (
+	"cmp"
 
-// Version returns the version that Go has stamped into this binary from git: a tag such as v1.2.3, or what comes after one, such as
-// v1.2.4-0.20261218171500-1c304da0b1c2. It is "" for a build without git.
-func Version() string {
-	info, ok := debug.ReadBuildInfo()
-	if !ok || info.Main.Version == "(devel)" {
-		return ""
-	}
-	return info.Main.Version
-}
+	"github.com/drover-dev/drover/internal/version"
+)
 
-// Name returns the name of a program with its version.
-func Name(program, version string) string {
-	if version == "" {
-		return program + " development build"
+// Version returns the version of this binary, or "" for a development build.
+func Version() string { return version.Version() }
+
+// Name returns a line such as "drover v1.2.3 (commit 1c304da0b1c2)".
+func Name(program, v string) string {
+	name := program + " " + cmp.Or(v, "development build")
+	if commit := version.Commit(); commit != "" {
+		name += " (commit " + commit + ")"
 	}
-	return program + " " + version
+	return name
 }

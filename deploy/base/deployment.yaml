@@ -6,7 +6,7 @@ metadata:
   labels:
     app.kubernetes.io/name: drover-controller
 spec:
-  replicas: 2 # one works, one stands by
+  replicas: 2 # a leader and a standby
   selector:
     matchLabels:
       app.kubernetes.io/name: drover-controller
@@ -16,11 +16,9 @@ spec:
         app.kubernetes.io/name: drover-controller
     spec:
       serviceAccountName: drover-controller
-      priorityClassName: system-cluster-critical
       terminationGracePeriodSeconds: 30
       securityContext:
         runAsNonRoot: true
-        runAsUser: 65532
         seccompProfile:
           type: RuntimeDefault
       topologySpreadConstraints:
@@ -33,11 +31,16 @@ spec:
       containers:
       - name: drover-controller
         image: drover-controller:latest
+        terminationMessagePolicy: FallbackToLogsOnError
         args:
         - --manage=marked
-        - --controllers=job
+        - --controllers=job,cronjob
         - --leader-elect-namespace=$(POD_NAMESPACE)
         - --metrics-bind-address=:8080
+        - --opt-in-webhook-bind-address=:9443
+        - --opt-in-webhook-service=$(POD_NAMESPACE)/drover-controller
+        - --opt-in-webhook-secret=$(POD_NAMESPACE)/drover-opt-in
+        - --opt-in-webhook-owner=drover-controller-opt-in
         env:
         - name: POD_NAMESPACE
           valueFrom:
@@ -46,6 +49,8 @@ spec:
         ports:
         - name: metrics
           containerPort: 8080
+        - name: opt-in
+          containerPort: 9443
         livenessProbe:
           httpGet:
             path: /healthz

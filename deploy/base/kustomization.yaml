@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# drover-controller beside the cluster's own controllers: it takes Jobs with spec.managedBy: drover.dev/job-controller and no others.
+# drover-controller alongside the built-in controllers. It reconciles only Jobs and CronJobs that opted in.
 #
 #   kubectl apply -k deploy/base
 apiVersion: kustomize.config.k8s.io/v1beta1
@@ -9,6 +9,7 @@ resources:
 - namespace.yaml
 - serviceaccount.yaml
 - rbac.yaml
+- opt-in.yaml
 - deployment.yaml
 - service.yaml
 - poddisruptionbudget.yaml

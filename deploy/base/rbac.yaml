@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# What the controller of Jobs may do, and nothing else. A standalone plane gives its own controllers this very role.
+# The Job controller.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -10,22 +10,25 @@ rules:
   verbs: [get, list, watch, delete]
 - apiGroups: [batch]
   resources: [jobs/status]
-  verbs: [update]
-# For owner references that hold a deletion up.
+  verbs: [update, patch]
+# For owner references with blockOwnerDeletion.
 - apiGroups: [batch]
   resources: [jobs/finalizers]
   verbs: [update]
+# For prepare-uninstall.
+- apiGroups: [batch]
+  resources: [cronjobs]
+  verbs: [list]
 - apiGroups: [""]
   resources: [pods]
   verbs: [get, list, watch, create, delete, patch]
 - apiGroups: ["", events.k8s.io]
   resources: [events]
   verbs: [create, patch, update]
-# For gangs of kube-scheduler, where the feature gates of the cluster allow them.
+# For kube-scheduler's gang scheduling.
 - apiGroups: [scheduling.k8s.io]
   resources: [workloads, podgroups]
   verbs: [get, list, watch, create, update, patch, delete]
-# To tell that a namespace of --namespaces does not exist.
 - apiGroups: [""]
   resources: [namespaces]
   verbs: [get]
@@ -43,20 +46,62 @@ subjects:
   name: drover-controller
   namespace: drover-system
 ---
-# The lease by which one of several replicas works.
+# The CronJob controller.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: drover-controller-cronjobs
+rules:
+- apiGroups: [batch]
+  resources: [cronjobs]
+  verbs: [get, list, watch, patch]
+- apiGroups: [batch]
+  resources: [cronjobs/status]
+  verbs: [update, patch]
+- apiGroups: [batch]
+  resources: [cronjobs/finalizers]
+  verbs: [update]
+- apiGroups: [batch]
+  resources: [jobs]
+  verbs: [create]
+# To find the namespaces that opted in.
+- apiGroups: [""]
+  resources: [namespaces]
+  verbs: [list]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: drover-controller-cronjobs
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: drover-controller-cronjobs
+subjects:
+- kind: ServiceAccount
+  name: drover-controller
+  namespace: drover-system
+---
+# Leader election and startup checks.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: drover-controller-lease
+  namespace: drover-system
 rules:
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
   verbs: [get, create, update]
+# A dry run at startup checks that the API server keeps spec.managedBy.
+- apiGroups: [batch]
+  resources: [jobs]
+  verbs: [create]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: drover-controller-lease
+  namespace: drover-system
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -64,3 +109,4 @@ roleRef:
 subjects:
 - kind: ServiceAccount
   name: drover-controller
+  namespace: drover-system

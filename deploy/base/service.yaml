@@ -12,3 +12,6 @@ spec:
   - name: metrics
     port: 8080
     targetPort: metrics
+  - name: opt-in
+    port: 443
+    targetPort: opt-in

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package crds holds the CustomResourceDefinitions of Volcano's kinds, as they are applied to a cluster. They are generated from
-// internal/apis/volcano by `make generate`.
+// Package crds embeds the Volcano CustomResourceDefinitions, which `make generate` generates from internal/apis/volcano.
 package crds
 
 import "embed"

@@ -58,8 +58,14 @@ func startReplica(t *testing.T, kubeconfig string, more ...string) *replica {
 	args := []string{
 		"--kubeconfig", kubeconfig, "--manage=all", "--controllers=*", "--gang=none", "--install-crds", "--leader-elect-namespace=drover-system",
 	}
+	return startController(t, append(args, more...)...)
+}
+
+// startController runs drover-controller until the test ends.
+func startController(t *testing.T, args ...string) *replica {
+	t.Helper()
 	r := &replica{
-		cmd:    exec.Command(filepath.Join(filepath.Dir(plane.Binary(t)), "drover-controller"), append(args, more...)...),
+		cmd:    exec.Command(filepath.Join(filepath.Dir(plane.Binary(t)), "drover-controller"), args...),
 		output: &lockedOutput{}, done: make(chan struct{}),
 	}
 	r.cmd.Stdout, r.cmd.Stderr = r.output, r.output
@@ -107,7 +113,7 @@ func TestWorkGoesOnWhenTheLeadingControllerIsKilled(t *testing.T) {
 	p := plane.Start(t, plane.Options{Args: []string{"--controllers=-*"}})
 	ctx, kube := t.Context(), p.Client()
 	deploy := filepath.Join(filepath.Dir(filepath.Dir(plane.Binary(t))), "deploy")
-	for _, args := range [][]string{{"-k", filepath.Join(deploy, "overlays", "volcano")}, {"-f", filepath.Join(deploy, "overlays", "replace", "rbac.yaml")}} {
+	for _, args := range [][]string{{"-f", filepath.Join(deploy, "crds")}, {"-k", filepath.Join(deploy, "overlays", "volcano")}, {"-f", filepath.Join(deploy, "overlays", "replace", "rbac.yaml")}} {
 		if out, err := plane.Command(t, append([]string{"--kubeconfig", p.Kubeconfig, "kubectl", "apply", "--server-side"}, args...)...).CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}

@@ -201,6 +201,7 @@ func newTrial(t *testing.T, stream uint64) *trial {
 	x.proxy = newProxy(t, p, rand.New(rand.NewPCG(seed, stream+100)))
 	deploy := filepath.Join(filepath.Dir(filepath.Dir(plane.Binary(t))), "deploy")
 	for _, args := range [][]string{
+		{"apply", "--server-side", "-f", filepath.Join(deploy, "crds")},
 		{"apply", "--server-side", "-k", filepath.Join(deploy, "overlays", "volcano")},
 		{"apply", "--server-side", "-f", filepath.Join(deploy, "overlays", "replace", "rbac.yaml")},
 		{"create", "namespace", apart},

@@ -99,6 +99,7 @@ func TestWorkIsDoneInSelectedNamespacesOnly(t *testing.T) {
 		return out
 	}
 	deploy := filepath.Join(filepath.Dir(filepath.Dir(plane.Binary(t))), "deploy")
+	kubectl("apply", "--server-side", "-f", filepath.Join(deploy, "crds"))
 	kubectl("apply", "--server-side", "-k", filepath.Join(deploy, "overlays", "volcano"))
 	kubectl("apply", "--server-side", "-f", filepath.Join(deploy, "overlays", "replace", "rbac.yaml"))
 	inNamespaces := []string{"drover-controller-cronjobs", "drover-controller-volcano", "drover-controller"}
@@ -126,7 +127,7 @@ func TestWorkIsDoneInSelectedNamespacesOnly(t *testing.T) {
 		return func() bool { return strings.Contains(r.output.String(), text) }
 	}
 	eventually("the webhooks", says("Webhooks are served"))
-	eventually("a word about the namespace that does not exist", says("There are no rights in a selected namespace, or it does not exist yet"))
+	eventually("a word about the namespace that does not exist", says("Skipping a selected namespace until it exists and grants permissions"))
 	eventually("the queue default", func() bool { _, err := run("get", "queue", "default"); return err == nil })
 
 	manifest := filepath.Join(t.TempDir(), "work.yaml")

@@ -3,5 +3,6 @@ apiVersion: v2
 name: drover
 description: Drover's controllers for Jobs, CronJobs and Volcano Jobs
 type: application
-version: 0.1.0
-appVersion: "0.1.0"
+keywords: [batch, job, cronjob, volcano]
+version: 0.2.0
+appVersion: "0.2.0"

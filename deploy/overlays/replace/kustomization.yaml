@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Every Job and CronJob of the cluster. Its own loops must be off:
+# Reconciles every Job and CronJob. The built-in controllers must be disabled:
 # kube-controller-manager --controllers=*,-job-controller,-cronjob-controller,-ttl-after-finished-controller
 #
 #   kubectl apply -k deploy/overlays/replace
@@ -16,6 +16,3 @@ patches:
     - op: replace
       path: /spec/template/spec/containers/0/args/0
       value: --manage=all
-    - op: replace
-      path: /spec/template/spec/containers/0/args/1
-      value: --controllers=job,cronjob

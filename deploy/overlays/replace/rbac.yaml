@@ -1,31 +1,32 @@
 # SPDX-License-Identifier: Apache-2.0
-# What the controller of CronJobs may do beside that of Jobs.
+# The check that the built-in Job and CronJob controllers are disabled.
 apiVersion: rbac.authorization.k8s.io/v1
-kind: ClusterRole
+kind: Role
 metadata:
-  name: drover-controller-cronjobs
+  name: drover-controller-canary
+  namespace: drover-system
 rules:
 - apiGroups: [batch]
-  resources: [cronjobs]
-  verbs: [get, list, watch, patch]
+  resources: [jobs, cronjobs]
+  verbs: [create]
+- apiGroups: [batch]
+  resources: [jobs, cronjobs]
+  resourceNames: [drover-canary]
+  verbs: [get, list, watch, delete]
 - apiGroups: [batch]
   resources: [cronjobs/status]
+  resourceNames: [drover-canary]
   verbs: [update]
-- apiGroups: [batch]
-  resources: [cronjobs/finalizers]
-  verbs: [update]
-- apiGroups: [batch]
-  resources: [jobs]
-  verbs: [create]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
-kind: ClusterRoleBinding
+kind: RoleBinding
 metadata:
-  name: drover-controller-cronjobs
+  name: drover-controller-canary
+  namespace: drover-system
 roleRef:
   apiGroup: rbac.authorization.k8s.io
-  kind: ClusterRole
-  name: drover-controller-cronjobs
+  kind: Role
+  name: drover-controller-canary
 subjects:
 - kind: ServiceAccount
   name: drover-controller

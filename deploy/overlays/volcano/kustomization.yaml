@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-# Volcano's Jobs in the place of vc-controller-manager and vc-webhook-manager, with Volcano's scheduler; beside it marked Jobs of
-# Kubernetes as in the base. docs/migrate-from-volcano.md says how to get there.
+# The base, plus the Volcano controllers and webhooks, for use with the Volcano scheduler. See docs/migrate-from-volcano.md.
+# The CRDs are not included, because `kubectl delete -k` would delete every Volcano object with them.
 #
+#   kubectl apply --server-side -f deploy/crds    # only if Volcano is not installed
 #   kubectl apply -k deploy/overlays/volcano
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
@@ -9,7 +10,7 @@ namespace: drover-system
 resources:
 - ../../base
 - rbac.yaml
-- ../../crds
+- user-roles.yaml
 - webhook.yaml
 patches:
 - target:
@@ -18,7 +19,7 @@ patches:
   patch: |-
     - op: replace
       path: /spec/template/spec/containers/0/args/1
-      value: --controllers=job,vcjob,queue,podgroup,jobflow,cronvcjob
+      value: --controllers=job,cronjob,vcjob,queue,podgroup,jobflow,cronvcjob
     - op: add
       path: /spec/template/spec/containers/0/args/-
       value: --gang=volcano
@@ -31,6 +32,9 @@ patches:
     - op: add
       path: /spec/template/spec/containers/0/args/-
       value: --webhook-secret=$(POD_NAMESPACE)/drover-webhook
+    - op: add
+      path: /spec/template/spec/containers/0/args/-
+      value: --webhook-owner=drover-controller-admission
     - op: add
       path: /spec/template/spec/containers/0/ports/-
       value:

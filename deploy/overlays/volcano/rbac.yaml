@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# What the controllers of Volcano's kinds and their webhooks may do beside that of Jobs, in the namespaces where they work.
+# The Volcano controllers and webhooks: namespaced resources.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -26,6 +26,9 @@ rules:
 - apiGroups: [scheduling.volcano.sh]
   resources: [podgroups/status]
   verbs: [update, patch]
+- apiGroups: [scheduling.volcano.sh]
+  resources: [podgroups/finalizers]
+  verbs: [update]
 - apiGroups: [flow.volcano.sh]
   resources: [jobflows, jobtemplates]
   verbs: [get, list, watch, update, patch]
@@ -35,11 +38,21 @@ rules:
 - apiGroups: [flow.volcano.sh]
   resources: [jobflows/finalizers]
   verbs: [update]
-# Gangs without a scheduler of Volcano: who owns plain pods.
+# The PodGroup of a plain pod is owned by the pod or its controller.
 - apiGroups: [apps]
   resources: [replicasets, statefulsets, daemonsets]
   verbs: [get, list, watch]
-# What plugins and volumes of Volcano's Jobs ask for.
+- apiGroups: [apps]
+  resources: [replicasets/finalizers, statefulsets/finalizers, daemonsets/finalizers]
+  verbs: [update]
+- apiGroups: [""]
+  resources: [pods/finalizers, replicationcontrollers/finalizers]
+  verbs: [update]
+# A gang is admitted only if it fits the quota.
+- apiGroups: [""]
+  resources: [resourcequotas, limitranges]
+  verbs: [list, watch]
+# For the plugins and volumes of Volcano Jobs.
 - apiGroups: [""]
   resources: [configmaps, secrets, services]
   verbs: [get, create, update, delete]
@@ -49,7 +62,7 @@ rules:
 - apiGroups: [""]
   resources: [persistentvolumeclaims]
   verbs: [get, create]
-# A pod template is checked by sending it as a PodTemplate that is not to be stored.
+# Pod templates are validated with a dry run.
 - apiGroups: [""]
   resources: [podtemplates]
   verbs: [create]
@@ -67,7 +80,7 @@ subjects:
   name: drover-controller
   namespace: drover-system
 ---
-# What has no namespace: queues and events on them, priority classes, what the nodes have, Volcano's kinds and the webhooks for them.
+# The Volcano controllers: cluster-scoped resources.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -90,11 +103,7 @@ rules:
   verbs: [get, list, watch]
 - apiGroups: [apiextensions.k8s.io]
   resources: [customresourcedefinitions]
-  verbs: [get, create]
-- apiGroups: [admissionregistration.k8s.io]
-  resources: [mutatingwebhookconfigurations, validatingwebhookconfigurations, validatingadmissionpolicies,
-    validatingadmissionpolicybindings, mutatingadmissionpolicies, mutatingadmissionpolicybindings]
-  verbs: [get, create, update]
+  verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
@@ -109,24 +118,98 @@ subjects:
   name: drover-controller
   namespace: drover-system
 ---
-# The key and certificates of the webhooks.
+# Registration of the Volcano webhooks and admission policies.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: drover-controller-admission
+rules:
+# RBAC cannot restrict create by name.
+- apiGroups: [admissionregistration.k8s.io]
+  resources: [mutatingwebhookconfigurations, validatingwebhookconfigurations,
+    mutatingadmissionpolicies, mutatingadmissionpolicybindings, validatingadmissionpolicies, validatingadmissionpolicybindings]
+  verbs: [get, create]
+# Setting an owner reference requires delete.
+- apiGroups: [admissionregistration.k8s.io]
+  resources: [mutatingwebhookconfigurations, validatingwebhookconfigurations]
+  resourceNames: [drover-volcano]
+  verbs: [update, delete]
+- apiGroups: [admissionregistration.k8s.io]
+  resources: [mutatingadmissionpolicies, mutatingadmissionpolicybindings, validatingadmissionpolicies, validatingadmissionpolicybindings]
+  resourceNames: [drover-volcano-podgroup-queue, drover-volcano-pod-disruption]
+  verbs: [update, delete]
+# This role owns the objects that the webhook server creates, so uninstalling deletes them.
+- apiGroups: [rbac.authorization.k8s.io]
+  resources: [clusterroles]
+  resourceNames: [drover-controller-admission]
+  verbs: [get]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: drover-controller-admission
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: drover-controller-admission
+subjects:
+- kind: ServiceAccount
+  name: drover-controller
+  namespace: drover-system
+---
+# Their serving certificate.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: drover-controller-webhook
+  namespace: drover-system
 rules:
 - apiGroups: [""]
   resources: [secrets]
-  verbs: [get, create, update]
+  verbs: [create]
+- apiGroups: [""]
+  resources: [secrets]
+  resourceNames: [drover-webhook]
+  verbs: [get, update, delete]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: drover-controller-webhook
+  namespace: drover-system
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
   name: drover-controller-webhook
+subjects:
+- kind: ServiceAccount
+  name: drover-controller
+  namespace: drover-system
+---
+# The check that Volcano's Job controller is disabled.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: drover-controller-volcano-canary
+  namespace: drover-system
+rules:
+- apiGroups: [bus.volcano.sh]
+  resources: [commands]
+  verbs: [create]
+- apiGroups: [bus.volcano.sh]
+  resources: [commands]
+  resourceNames: [drover-canary]
+  verbs: [get, list, watch, delete]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: drover-controller-volcano-canary
+  namespace: drover-system
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: drover-controller-volcano-canary
 subjects:
 - kind: ServiceAccount
   name: drover-controller

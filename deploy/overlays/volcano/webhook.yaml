@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# drover-controller makes the key and certificates, renews them, and registers the webhooks itself.
+# drover-controller creates and renews the certificate, and registers the webhooks itself.
 apiVersion: v1
 kind: Service
 metadata:

@@ -9,14 +9,82 @@ app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
 helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- end }}
-{{- /* Of Services names of 63 characters are taken, and "-webhook" comes behind it. */}}
+{{- /* A Service name has at most 63 characters, including the suffix "-webhook". */}}
 {{- define "drover.name" -}}
 {{ printf "%s-controller" .Release.Name | trunc 55 | trimSuffix "-" }}
 {{- end }}
 {{- define "drover.webhooks" -}}
 {{ and (has "vcjob" .Values.controllers) .Values.volcano.webhooks | ternary "yes" "" }}
 {{- end }}
-{{- /* A role of Drover's and its binding: in a namespace, or "" for the whole cluster. */}}
+{{- /* `helm upgrade --reuse-values` omits values that the previous chart lacked, so templates read those with dig and a default. */}}
+{{- define "drover.serviceAccount" -}}
+{{- $name := dig "serviceAccount" "name" "" .Values.AsMap }}
+{{- if dig "serviceAccount" "create" true .Values.AsMap }}
+{{- $name | default (include "drover.name" .) }}
+{{- else }}
+{{- required "serviceAccount.name is required when serviceAccount.create is false" $name }}
+{{- end }}
+{{- end }}
+{{- define "drover.image" -}}
+{{ .Values.image.repository }}{{ with .Values.image.digest }}@{{ . }}{{ else }}:{{ .Values.image.tag | default .Chart.AppVersion }}{{ end }}
+{{- end }}
+{{- define "drover.volcano" -}}
+{{- range list "vcjob" "queue" "podgroup" "jobflow" "cronvcjob" }}{{ if has . $.Values.controllers }}yes{{ end }}{{ end }}
+{{- end }}
+{{- define "drover.optIn" -}}
+{{- $enabled := dig "namespaceOptIn" "enabled" "auto" .Values.AsMap | toString }}
+{{- $auto := and (eq $enabled "auto") (eq .Values.manage "marked") (not .Values.namespaces) }}
+{{- if and (has "job" .Values.controllers) (or $auto (eq $enabled "true")) }}yes{{ end }}
+{{- end }}
+{{- define "drover.certManager" -}}
+{{- if and (.Values.certManager).enabled (or (include "drover.optIn" .) (include "drover.webhooks" .)) }}yes{{ end }}
+{{- end }}
+{{- /* Releases that are limited to namespaces can share a cluster, so their webhook configurations get unique names. */}}
+{{- define "drover.nameSuffix" -}}
+{{- if .Values.namespaces }}.{{ .Release.Namespace }}.{{ .Release.Name }}{{ end }}
+{{- end }}
+{{- define "drover.optInName" -}}
+drover-opt-in{{ include "drover.nameSuffix" . }}
+{{- end }}
+{{- define "drover.webhookName" -}}
+{{- $name := print "drover-volcano" (include "drover.nameSuffix" .) }}
+{{- range .Values.extraArgs }}{{ if hasPrefix "--webhook-name=" . }}{{ $name = trimPrefix "--webhook-name=" . }}{{ end }}{{ end }}
+{{- $name }}
+{{- end }}
+{{- define "drover.optInSecret" -}}
+{{ include "drover.name" . }}-{{ if include "drover.certManager" . }}tls{{ else }}opt-in{{ end }}
+{{- end }}
+{{- define "drover.webhookSecret" -}}
+{{ include "drover.name" . }}-{{ if include "drover.certManager" . }}tls{{ else }}webhook{{ end }}
+{{- end }}
+{{- define "drover.uninstallArgs" -}}
+prepare-uninstall --opt-in-webhook-name={{ if include "drover.optIn" . }}{{ include "drover.optInName" . }}{{ end }}
+{{- with .Values.namespaces }} --namespaces={{ join "," . }}{{ end }}
+{{- end }}
+{{- /* The pod and container fields that the Deployment and the uninstall hook share. */}}
+{{- define "drover.podSpec" -}}
+serviceAccountName: {{ include "drover.serviceAccount" . }}
+securityContext:
+  {{- mergeOverwrite (dict "runAsNonRoot" true "seccompProfile" (dict "type" "RuntimeDefault")) (.Values.podSecurityContext | default dict) | toYaml | nindent 2 }}
+{{- range $field := list "imagePullSecrets" "priorityClassName" "nodeSelector" "tolerations" "affinity" }}
+{{- with index $.Values $field }}
+{{ dict $field . | toYaml }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- define "drover.container" -}}
+image: {{ include "drover.image" . | quote }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+terminationMessagePolicy: FallbackToLogsOnError
+resources:
+  {{- toYaml .Values.resources | nindent 2 }}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities:
+    drop: [ALL]
+{{- end }}
+{{- /* A Role and its binding, or a ClusterRole if .namespace is "". */}}
 {{- define "drover.role" }}
 {{- $kind := ternary "Role" "ClusterRole" (ne .namespace "") }}
 ---
@@ -30,7 +98,7 @@ metadata:
   labels:
     {{- include "drover.chartLabels" .root | nindent 4 }}
 rules:
-{{- include .rules . }}
+{{- include (print "drover.rules." .rules) . }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: {{ $kind }}Binding
@@ -47,6 +115,6 @@ roleRef:
   name: {{ .name }}
 subjects:
 - kind: ServiceAccount
-  name: {{ include "drover.name" .root }}
+  name: {{ include "drover.serviceAccount" .root }}
   namespace: {{ .root.Release.Namespace }}
 {{- end }}

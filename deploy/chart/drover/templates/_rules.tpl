@@ -1,35 +1,33 @@
 {{/* SPDX-License-Identifier: Apache-2.0 */}}
-{{/* The rules of the roles: those of the manifests beside the chart, word for word. */}}
+{{/* The same rules as in the kustomize manifests; a test compares them. */}}
 {{- define "drover.rules.jobs" }}
 - apiGroups: [batch]
   resources: [jobs]
   verbs: [get, list, watch, delete]
 - apiGroups: [batch]
   resources: [jobs/status]
-  verbs: [update]
-# For owner references that hold a deletion up.
+  verbs: [update, patch]
+# For owner references with blockOwnerDeletion.
 - apiGroups: [batch]
   resources: [jobs/finalizers]
   verbs: [update]
+# For prepare-uninstall.
+- apiGroups: [batch]
+  resources: [cronjobs]
+  verbs: [list]
 - apiGroups: [""]
   resources: [pods]
   verbs: [get, list, watch, create, delete, patch]
 - apiGroups: ["", events.k8s.io]
   resources: [events]
   verbs: [create, patch, update]
-# For gangs of kube-scheduler, where the feature gates of the cluster allow them.
+# For kube-scheduler's gang scheduling.
 - apiGroups: [scheduling.k8s.io]
   resources: [workloads, podgroups]
   verbs: [get, list, watch, create, update, patch, delete]
-# To tell that a namespace of --namespaces does not exist.
 - apiGroups: [""]
   resources: [namespaces]
   verbs: [get]
-{{- end }}
-{{- define "drover.rules.lease" }}
-- apiGroups: [coordination.k8s.io]
-  resources: [leases]
-  verbs: [get, create, update]
 {{- end }}
 {{- define "drover.rules.cronjobs" }}
 - apiGroups: [batch]
@@ -37,13 +35,69 @@
   verbs: [get, list, watch, patch]
 - apiGroups: [batch]
   resources: [cronjobs/status]
-  verbs: [update]
+  verbs: [update, patch]
 - apiGroups: [batch]
   resources: [cronjobs/finalizers]
   verbs: [update]
 - apiGroups: [batch]
   resources: [jobs]
   verbs: [create]
+# To find the namespaces that opted in.
+- apiGroups: [""]
+  resources: [namespaces]
+  verbs: [list]
+{{- end }}
+{{- define "drover.rules.lease" }}
+- apiGroups: [coordination.k8s.io]
+  resources: [leases]
+  verbs: [get, create, update]
+# A dry run at startup checks that the API server keeps spec.managedBy.
+- apiGroups: [batch]
+  resources: [jobs]
+  verbs: [create]
+{{- end }}
+{{- define "drover.rules.canary" }}
+- apiGroups: [batch]
+  resources: [jobs, cronjobs]
+  verbs: [create]
+- apiGroups: [batch]
+  resources: [jobs, cronjobs]
+  resourceNames: [drover-canary]
+  verbs: [get, list, watch, delete]
+- apiGroups: [batch]
+  resources: [cronjobs/status]
+  resourceNames: [drover-canary]
+  verbs: [update]
+{{- end }}
+{{- define "drover.rules.volcano-canary" }}
+- apiGroups: [bus.volcano.sh]
+  resources: [commands]
+  verbs: [create]
+- apiGroups: [bus.volcano.sh]
+  resources: [commands]
+  resourceNames: [drover-canary]
+  verbs: [get, list, watch, delete]
+{{- end }}
+{{- define "drover.rules.opt-in" }}
+# Setting an owner reference requires delete.
+- apiGroups: [admissionregistration.k8s.io]
+  resources: [mutatingwebhookconfigurations]
+  resourceNames: [{{ .object }}]
+  verbs: [get, update, delete]
+# This role owns the objects that the webhook server creates, so uninstalling deletes them.
+- apiGroups: [rbac.authorization.k8s.io]
+  resources: [clusterroles]
+  resourceNames: [{{ .name }}]
+  verbs: [get]
+{{- end }}
+{{- define "drover.rules.secret" }}
+- apiGroups: [""]
+  resources: [secrets]
+  verbs: [create]
+- apiGroups: [""]
+  resources: [secrets]
+  resourceNames: [{{ .object }}]
+  verbs: [get, update, delete]
 {{- end }}
 {{- define "drover.rules.volcano" }}
 - apiGroups: [batch.volcano.sh]
@@ -67,6 +121,9 @@
 - apiGroups: [scheduling.volcano.sh]
   resources: [podgroups/status]
   verbs: [update, patch]
+- apiGroups: [scheduling.volcano.sh]
+  resources: [podgroups/finalizers]
+  verbs: [update]
 - apiGroups: [flow.volcano.sh]
   resources: [jobflows, jobtemplates]
   verbs: [get, list, watch, update, patch]
@@ -76,11 +133,21 @@
 - apiGroups: [flow.volcano.sh]
   resources: [jobflows/finalizers]
   verbs: [update]
-# Gangs without a scheduler of Volcano: who owns plain pods.
+# The PodGroup of a plain pod is owned by the pod or its controller.
 - apiGroups: [apps]
   resources: [replicasets, statefulsets, daemonsets]
   verbs: [get, list, watch]
-# What plugins and volumes of Volcano's Jobs ask for.
+- apiGroups: [apps]
+  resources: [replicasets/finalizers, statefulsets/finalizers, daemonsets/finalizers]
+  verbs: [update]
+- apiGroups: [""]
+  resources: [pods/finalizers, replicationcontrollers/finalizers]
+  verbs: [update]
+# A gang is admitted only if it fits the quota.
+- apiGroups: [""]
+  resources: [resourcequotas, limitranges]
+  verbs: [list, watch]
+# For the plugins and volumes of Volcano Jobs.
 - apiGroups: [""]
   resources: [configmaps, secrets, services]
   verbs: [get, create, update, delete]
@@ -90,7 +157,7 @@
 - apiGroups: [""]
   resources: [persistentvolumeclaims]
   verbs: [get, create]
-# A pod template is checked by sending it as a PodTemplate that is not to be stored.
+# Pod templates are validated with a dry run.
 - apiGroups: [""]
   resources: [podtemplates]
   verbs: [create]
@@ -113,14 +180,53 @@
   verbs: [get, list, watch]
 - apiGroups: [apiextensions.k8s.io]
   resources: [customresourcedefinitions]
-  verbs: [get, create]
-- apiGroups: [admissionregistration.k8s.io]
-  resources: [mutatingwebhookconfigurations, validatingwebhookconfigurations, validatingadmissionpolicies,
-    validatingadmissionpolicybindings, mutatingadmissionpolicies, mutatingadmissionpolicybindings]
-  verbs: [get, create, update]
+  verbs: [get]
 {{- end }}
-{{- define "drover.rules.webhook" }}
-- apiGroups: [""]
-  resources: [secrets]
-  verbs: [get, create, update]
+{{- define "drover.rules.admission" }}
+# RBAC cannot restrict create by name.
+- apiGroups: [admissionregistration.k8s.io]
+  resources: [mutatingwebhookconfigurations, validatingwebhookconfigurations,
+    mutatingadmissionpolicies, mutatingadmissionpolicybindings, validatingadmissionpolicies, validatingadmissionpolicybindings]
+  verbs: [get, create]
+# Setting an owner reference requires delete.
+- apiGroups: [admissionregistration.k8s.io]
+  resources: [mutatingwebhookconfigurations, validatingwebhookconfigurations]
+  resourceNames: [{{ .object }}]
+  verbs: [update, delete]
+- apiGroups: [admissionregistration.k8s.io]
+  resources: [mutatingadmissionpolicies, mutatingadmissionpolicybindings, validatingadmissionpolicies, validatingadmissionpolicybindings]
+  resourceNames: [{{ .object }}-podgroup-queue, {{ .object }}-pod-disruption]
+  verbs: [update, delete]
+# This role owns the objects that the webhook server creates, so uninstalling deletes them.
+- apiGroups: [rbac.authorization.k8s.io]
+  resources: [clusterroles]
+  resourceNames: [{{ .name }}]
+  verbs: [get]
+{{- end }}
+{{- define "drover.rules.crds" }}
+- apiGroups: [apiextensions.k8s.io]
+  resources: [customresourcedefinitions]
+  verbs: [create]
+{{- end }}
+{{- define "drover.rules.view" }}
+- apiGroups: [batch.volcano.sh]
+  resources: [jobs, cronjobs]
+  verbs: [get, list, watch]
+- apiGroups: [flow.volcano.sh]
+  resources: [jobflows, jobtemplates]
+  verbs: [get, list, watch]
+- apiGroups: [scheduling.volcano.sh]
+  resources: [podgroups, queues]
+  verbs: [get, list, watch]
+- apiGroups: [bus.volcano.sh]
+  resources: [commands]
+  verbs: [get, list, watch]
+{{- end }}
+{{- define "drover.rules.edit" }}
+- apiGroups: [batch.volcano.sh]
+  resources: [jobs, cronjobs]
+  verbs: [create, update, patch, delete, deletecollection]
+- apiGroups: [flow.volcano.sh]
+  resources: [jobflows, jobtemplates]
+  verbs: [create, update, patch, delete, deletecollection]
 {{- end }}

@@ -1,8 +1,11 @@
 {{- $webhooks := include "drover.webhooks" . }}
+{{- $optIn := include "drover.optIn" . }}
+{{- $optInPort := dig "namespaceOptIn" "port" 9443 .Values.AsMap }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: {{ include "drover.name" . }}
+  namespace: {{ .Release.Namespace }}
   labels:
     {{- include "drover.chartLabels" . | nindent 4 }}
 spec:
@@ -13,22 +16,14 @@ spec:
   template:
     metadata:
       labels:
-        {{- include "drover.labels" . | nindent 8 }}
-    spec:
-      serviceAccountName: {{ include "drover.name" . }}
-      {{- with .Values.imagePullSecrets }}
-      imagePullSecrets:
+        {{- merge (include "drover.labels" . | fromYaml) (.Values.podLabels | default dict) | toYaml | nindent 8 }}
+      {{- with .Values.podAnnotations }}
+      annotations:
         {{- toYaml . | nindent 8 }}
       {{- end }}
-      {{- with .Values.priorityClassName }}
-      priorityClassName: {{ . }}
-      {{- end }}
+    spec:
+      {{- include "drover.podSpec" . | nindent 6 }}
       terminationGracePeriodSeconds: 30
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        seccompProfile:
-          type: RuntimeDefault
       topologySpreadConstraints:
       - maxSkew: 1
         topologyKey: kubernetes.io/hostname
@@ -38,8 +33,7 @@ spec:
             {{- include "drover.labels" . | nindent 12 }}
       containers:
       - name: drover-controller
-        image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
-        imagePullPolicy: {{ .Values.image.pullPolicy }}
+        {{- include "drover.container" . | nindent 8 }}
         args:
         - --manage={{ .Values.manage }}
         - --controllers={{ if .Values.controllers }}{{ join "," .Values.controllers }}{{ else }}-*{{ end }}
@@ -49,17 +43,29 @@ spec:
         - --leader-elect-namespace=$(POD_NAMESPACE)
         - --leader-elect-name={{ include "drover.name" . }}
         - --metrics-bind-address=:{{ .Values.metricsPort }}
-        {{- if has "vcjob" .Values.controllers }}
+        {{- if include "drover.volcano" . }}
         - --gang={{ .Values.volcano.gang }}
+        - --gang-overcommit={{ dig "gangOvercommit" 1.2 .Values.volcano }}
         {{- end }}
         {{- if $webhooks }}
         - --webhook-bind-address=:{{ .Values.webhookPort }}
         - --webhook-service=$(POD_NAMESPACE)/{{ include "drover.name" . }}-webhook
-        - --webhook-secret=$(POD_NAMESPACE)/{{ include "drover.name" . }}-webhook
-        {{- if .Values.namespaces }}
-        - --webhook-name=drover-volcano.{{ .Release.Namespace }}.{{ .Release.Name }}
+        - --webhook-secret=$(POD_NAMESPACE)/{{ include "drover.webhookSecret" . }}
+        - --webhook-name={{ include "drover.webhookName" . }}
+        - --webhook-owner={{ include "drover.name" . }}-admission
         {{- end }}
+        {{- if $optIn }}
+        - --opt-in-webhook-bind-address=:{{ $optInPort }}
+        - --opt-in-webhook-service=$(POD_NAMESPACE)/{{ include "drover.name" . }}
+        - --opt-in-webhook-secret=$(POD_NAMESPACE)/{{ include "drover.optInSecret" . }}
+        - --opt-in-webhook-name={{ include "drover.optInName" . }}
+        - --opt-in-webhook-owner={{ include "drover.name" . }}-opt-in
         {{- end }}
+        {{- if include "drover.certManager" . }}
+        - --webhook-external-certificate
+        {{- end }}
+        - --log-format={{ .Values.logFormat | default "text" }}
+        - --cronjob-metrics={{ dig "cronJobMetrics" true .Values.AsMap }}
         {{- range .Values.extraArgs }}
         - {{ . | quote }}
         {{- end }}
@@ -68,12 +74,19 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: metadata.namespace
+        {{- with .Values.extraEnv }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
         ports:
         - name: metrics
           containerPort: {{ .Values.metricsPort }}
         {{- if $webhooks }}
         - name: webhook
           containerPort: {{ .Values.webhookPort }}
+        {{- end }}
+        {{- if $optIn }}
+        - name: opt-in
+          containerPort: {{ $optInPort }}
         {{- end }}
         livenessProbe:
           httpGet:
@@ -85,22 +98,3 @@ spec:
             path: /readyz
             port: metrics
           periodSeconds: 5
-        resources:
-          {{- toYaml .Values.resources | nindent 10 }}
-        securityContext:
-          allowPrivilegeEscalation: false
-          readOnlyRootFilesystem: true
-          capabilities:
-            drop: [ALL]
-      {{- with .Values.nodeSelector }}
-      nodeSelector:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with .Values.tolerations }}
-      tolerations:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with .Values.affinity }}
-      affinity:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}

@@ -3,6 +3,7 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: {{ include "drover.name" . }}
+  namespace: {{ .Release.Namespace }}
   labels:
     {{- include "drover.chartLabels" . | nindent 4 }}
 spec:

@@ -1,26 +1,30 @@
-{{- $root := . }}
 {{- $name := include "drover.name" . }}
-{{- $roles := list (dict "name" $name "rules" "drover.rules.jobs") }}
-{{- if has "cronjob" .Values.controllers }}
-{{- $roles = append $roles (dict "name" (printf "%s-cronjobs" $name) "rules" "drover.rules.cronjobs") }}
+{{- $volcano := include "drover.volcano" . }}
+{{- range $namespace := .Values.namespaces | default (list "") }}
+{{- include "drover.role" (dict "root" $ "name" $name "rules" "jobs" "namespace" $namespace) }}
+{{- if has "cronjob" $.Values.controllers }}
+{{- include "drover.role" (dict "root" $ "name" (print $name "-cronjobs") "rules" "cronjobs" "namespace" $namespace) }}
 {{- end }}
-{{- if has "vcjob" .Values.controllers }}
-{{- $roles = append $roles (dict "name" (printf "%s-volcano" $name) "rules" "drover.rules.volcano") }}
-{{- end }}
-{{- /* What is needed in the namespaces where Drover works. */}}
-{{- range $role := $roles }}
-{{- range $namespace := $root.Values.namespaces }}
-{{- include "drover.role" (dict "root" $root "name" $role.name "rules" $role.rules "namespace" $namespace) }}
-{{- else }}
-{{- include "drover.role" (dict "root" $root "name" $role.name "rules" $role.rules "namespace" "") }}
+{{- if $volcano }}
+{{- include "drover.role" (dict "root" $ "name" (print $name "-volcano") "rules" "volcano" "namespace" $namespace) }}
 {{- end }}
 {{- end }}
-{{- /* What has no namespace. */}}
-{{- if has "vcjob" .Values.controllers }}
-{{- include "drover.role" (dict "root" $root "name" (printf "%s-queues" $name) "rules" "drover.rules.queues" "namespace" "") }}
+{{- include "drover.role" (dict "root" $ "name" (print $name "-lease") "rules" "lease" "namespace" .Release.Namespace) }}
+{{- if eq .Values.manage "all" }}
+{{- include "drover.role" (dict "root" $ "name" (print $name "-canary") "rules" "canary" "namespace" .Release.Namespace) }}
 {{- end }}
-{{- /* What is Drover's own. */}}
-{{- include "drover.role" (dict "root" $root "name" (printf "%s-lease" $name) "rules" "drover.rules.lease" "namespace" .Release.Namespace) }}
+{{- if include "drover.optIn" . }}
+{{- include "drover.role" (dict "root" $ "name" (print $name "-opt-in") "rules" "opt-in" "namespace" "" "object" (include "drover.optInName" .)) }}
+{{- include "drover.role" (dict "root" $ "name" (print $name "-opt-in-secret") "rules" "secret" "namespace" .Release.Namespace "object" (include "drover.optInSecret" .)) }}
+{{- end }}
+{{- if $volcano }}
+{{- include "drover.role" (dict "root" $ "name" (print $name "-queues") "rules" "queues" "namespace" "") }}
+{{- include "drover.role" (dict "root" $ "name" (print $name "-volcano-canary") "rules" "volcano-canary" "namespace" .Release.Namespace) }}
+{{- end }}
 {{- if include "drover.webhooks" . }}
-{{- include "drover.role" (dict "root" $root "name" (printf "%s-webhook" $name) "rules" "drover.rules.webhook" "namespace" .Release.Namespace) }}
+{{- include "drover.role" (dict "root" $ "name" (print $name "-admission") "rules" "admission" "namespace" "" "object" (include "drover.webhookName" .)) }}
+{{- include "drover.role" (dict "root" $ "name" (print $name "-webhook") "rules" "secret" "namespace" .Release.Namespace "object" (include "drover.webhookSecret" .)) }}
+{{- end }}
+{{- if or (has "--install-crds" .Values.extraArgs) (has "--install-crds=true" .Values.extraArgs) }}
+{{- include "drover.role" (dict "root" $ "name" (print $name "-crds") "rules" "crds" "namespace" "") }}
 {{- end }}

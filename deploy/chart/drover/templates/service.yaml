@@ -2,6 +2,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ include "drover.name" . }}
+  namespace: {{ .Release.Namespace }}
   labels:
     {{- include "drover.chartLabels" . | nindent 4 }}
 spec:
@@ -11,12 +12,18 @@ spec:
   - name: metrics
     port: {{ .Values.metricsPort }}
     targetPort: metrics
+  {{- if include "drover.optIn" . }}
+  - name: opt-in
+    port: 443
+    targetPort: opt-in
+  {{- end }}
 {{- if include "drover.webhooks" . }}
 ---
 apiVersion: v1
 kind: Service
 metadata:
   name: {{ include "drover.name" . }}-webhook
+  namespace: {{ .Release.Namespace }}
   labels:
     {{- include "drover.chartLabels" . | nindent 4 }}
 spec:

@@ -1,6 +1,13 @@
+{{- if dig "serviceAccount" "create" true .Values.AsMap }}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
-  name: {{ include "drover.name" . }}
+  name: {{ include "drover.serviceAccount" . }}
+  namespace: {{ .Release.Namespace }}
   labels:
-    {{- include "drover.chartLabels" . | nindent 4 }}
+    {{- include "drover.chartLabels" $ | nindent 4 }}
+  {{- with (.Values.serviceAccount).annotations }}
+  annotations:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
+{{- end }}

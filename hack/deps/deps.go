@@ -26,5 +26,6 @@ import (
 	_ "github.com/vishvananda/netlink"
 	_ "github.com/vishvananda/netns"
 	_ "gopkg.in/natefinch/lumberjack.v2"
+	_ "k8s.io/kubernetes/cmd/kube-controller-manager/app"
 	_ "modernc.org/sqlite"
 )

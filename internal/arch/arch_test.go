@@ -28,7 +28,9 @@ var layers = [][]string{
 	{"internal/core/job", "internal/core/cronjob", "internal/core/vcjob", "internal/core/queue", "internal/core/jobflow", "internal/config"},
 	{"internal/kubeclient", "internal/testutil"},
 	{"internal/controller", "internal/admission", "internal/node"},
-	{"internal/app", "internal/standalone"},
+	{"internal/archive", "internal/notify"},
+	{"internal/query"},
+	{"internal/app", "internal/standalone", "internal/web"},
 	{"internal/cli"},
 	{"internal/controlplane"},
 	{"cmd"},
@@ -68,10 +70,36 @@ func TestPackagesImportOnlyWhatStandsBelowThem(t *testing.T) {
 			case layer < 0:
 				t.Errorf("%s imports %s, which has no place in internal/arch: give it one", f.path, other)
 			case layer > own:
-				t.Errorf("%s imports %s: a package may import only what stands to its left in\n  small ideas <- kinds <- controller, admission, node, web <- app <- cli <- cmd", f.path, other)
+				t.Errorf("%s imports %s: a package may import only what stands to its left in\n  apis <- core <- kubeclient <- controller, admission, node <- archive, notify <- query <- app, web <- cli <- cmd", f.path, other)
 			case layer == own && own > 0 && f.pkg != "cmd":
 				t.Errorf("%s imports %s: packages of one layer do not import each other; move what both need below them", f.path, other)
 			}
+		}
+	}
+}
+
+func TestControllersShareOnlyTheRuntime(t *testing.T) {
+	const controllers = "internal/controller"
+	shared := []string{controllers + "/reconcile", controllers + "/informers", controllers + "/reconciletest"}
+	for _, f := range files(t) {
+		if !isBelow(f.pkg, controllers) || f.test {
+			continue
+		}
+		for _, imported := range f.imports {
+			if other := strings.TrimPrefix(imported, module); isBelow(other, controllers) && !slices.Contains(shared, other) {
+				t.Errorf("%s imports the controller %s: move what both need to reconcile, informers or core", f.path, other)
+			}
+			if imported == "k8s.io/client-go/util/workqueue" && !slices.Contains(shared, f.pkg) {
+				t.Errorf("%s has a work queue of its own: use package reconcile", f.path)
+			}
+		}
+	}
+}
+
+func TestEveryPackageHasALayer(t *testing.T) {
+	for _, f := range files(t) {
+		if isBelow(f.pkg, "internal") && f.pkg != "internal/arch" && layerOf(f.pkg) < 0 {
+			t.Errorf("%s belongs to no layer: add its package to internal/arch", f.path)
 		}
 	}
 }
@@ -328,7 +356,7 @@ var parsed = sync.OnceValues(func() (all []file, err error) {
 			return err
 		}
 		if d.IsDir() {
-			if name := d.Name(); path != base && (strings.HasPrefix(name, ".") || name == "bin" || name == "testdata" || name == "dist") {
+			if name := d.Name(); path != base && (strings.HasPrefix(name, ".") || name == "bin" || name == "testdata" || name == "dist" || name == "node_modules") {
 				return filepath.SkipDir
 			}
 			return nil

@@ -17,6 +17,7 @@ import (
 	"github.com/drover-dev/drover/internal/controller/reconcile"
 	"github.com/drover-dev/drover/internal/core/job"
 	"github.com/drover-dev/drover/internal/kubeclient/partialmeta"
+	"github.com/drover-dev/drover/internal/kubeclient/statuswriter"
 )
 
 // jobAPI is the part of the Kubernetes API that the controller uses. Errors are client-go's.
@@ -43,17 +44,20 @@ type jobAPI interface {
 
 // jobClient is the jobAPI of a real API server.
 type jobClient struct {
-	*statusWriter
-
+	status *statuswriter.Writer
 	client kubernetes.Interface
 }
 
 func newJobClient(client kubernetes.Interface) jobClient {
-	return jobClient{statusWriter: &statusWriter{client: client.BatchV1().RESTClient()}, client: client}
+	return jobClient{status: statuswriter.New(client.BatchV1().RESTClient(), "jobs"), client: client}
 }
 
 func (c jobClient) Job(ctx context.Context, namespace, name string) (*batchv1.Job, error) {
 	return c.client.BatchV1().Jobs(namespace).Get(ctx, name, metav1.GetOptions{})
+}
+
+func (c jobClient) StoreStatus(ctx context.Context, j *batchv1.Job, before *batchv1.JobStatus) (string, error) {
+	return c.status.Write(ctx, &batchv1.Job{ObjectMeta: j.ObjectMeta, Spec: j.Spec, Status: *before}, j)
 }
 
 func (c jobClient) DeleteJob(ctx context.Context, j *batchv1.Job) error {

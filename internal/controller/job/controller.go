@@ -103,7 +103,7 @@ func New(cfg Config, client kubernetes.Interface, caches *informers.KubeCaches, 
 	jc := newController(cfg, api, events, c, log, func(name string, workers int) reconcile.Queue {
 		return reconcile.NewFairQueue(name, workers, c)
 	})
-	jc.background = api.watchServerVersion
+	jc.background = api.status.WatchServerVersion
 	jobs, pods := caches.Jobs(), caches.Pods()
 	if err := pods.AddIndexers(informers.PodIndexers); err != nil {
 		return nil, fmt.Errorf("indexing pods: %w", err)

@@ -138,12 +138,24 @@ func (n *namespace) wideJobEmitsCompleted() {
 
 const unmanaged = "managedBy: example.com/test"
 
+// updatingClient returns a client that has read the server's version and therefore updates statuses instead of
+// patching them. Only an update can fail because of the UID.
+func (n *namespace) updatingClient() jobClient {
+	api := newJobClient(n.client)
+	go api.status.WatchServerVersion(n.Context())
+	n.await("the version check", func() bool {
+		j := n.apply("", unmanaged)
+		j.UID = "stale"
+		_, err := api.StoreStatus(n.Context(), j, &j.Status)
+		return apierrors.IsConflict(err)
+	})
+	return api
+}
+
 func (n *namespace) statusWriteKeepsFields(update bool) {
 	api := newJobClient(n.client)
 	if update {
-		if api.checkServerVersion(n.Context()); !api.update.Load() {
-			n.Fatal("an API server of our own version should get updates")
-		}
+		api = n.updatingClient()
 	}
 	j := n.apply("a: b", unmanaged+", activeDeadlineSeconds: 100")
 	j.ManagedFields = nil // as in the cache
@@ -166,8 +178,7 @@ func (n *namespace) statusWriteKeepsFields(update bool) {
 }
 
 func (n *namespace) simulatorErrorsMatch() {
-	j, api := n.apply("", unmanaged), newJobClient(n.client)
-	api.update.Store(true)
+	api, j := n.updatingClient(), n.apply("", unmanaged)
 	want := n.provokeErrors(api, j, func() { n.admitPods(admissionv1.AdmissionResponse{Result: &metav1.Status{Message: "no"}}) })
 	sim := simulate.New(reconciletest.Start)
 	got := n.provokeErrors(simulatedAPI{sim}, sim.Submit(j), func() {

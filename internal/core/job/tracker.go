@@ -552,6 +552,3 @@ func compareByIndex(a, b *entry) int {
 		cmp.Compare(a.pod.Name, b.pod.Name),
 	)
 }
-
-// NewLedger is the former name of NewPodTracker.
-func NewLedger(j *batchv1.Job) (*PodTracker, error) { return NewPodTracker(j) }

@@ -32,6 +32,7 @@ const (
 // known are all annotations of Drover that a Job may have.
 var known = []string{
 	BackoffAnnotation, StartTimeoutAnnotation, RetainFailedLogsAnnotation, RetryOfAnnotation, RerunOfAnnotation, respectConcurrency,
+	ItemsAnnotation,
 }
 
 // respectConcurrency is what "drover trigger --respect-concurrency" leaves on a Job for the CronJob's controller.

@@ -52,8 +52,8 @@ func NewPod(j *batchv1.Job, c Creation) (*corev1.Pod, error) {
 		}
 	}
 	pod.Spec.Hostname = j.Name + "-" + index
-	pod.Spec.InitContainers = withIndexVariable(pod.Spec.InitContainers)
-	pod.Spec.Containers = withIndexVariable(pod.Spec.Containers)
+	pod.Spec.InitContainers = WithItem(withIndexVariable(pod.Spec.InitContainers), j, c.Index)
+	pod.Spec.Containers = WithItem(withIndexVariable(pod.Spec.Containers), j, c.Index)
 	return pod, nil
 }
 

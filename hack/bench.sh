@@ -4,7 +4,7 @@
 # Arguments go to test/bench (see -help). Without arguments it runs every scenario and the standalone benchmark.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-hack/build.sh ./test/bench ./test/bench/upstream
+hack/build.sh ./test/bench k8s.io/kubernetes/cmd/kube-controller-manager
 bin/bench "$@"
 if (($# == 0)); then
 	echo

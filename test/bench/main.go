@@ -45,7 +45,7 @@ func main() {
 	flag.StringVar(&o.server, "server", "bin/drover", "drover binary that provides the API server")
 	flag.StringVar(&o.controller, "controller", "bin/drover-controller", "drover-controller binary")
 	flag.StringVar(&o.controllerArgs, "controller-args", "--conflict-check=false", "extra arguments for drover-controller")
-	flag.StringVar(&o.upstream, "upstream", "bin/upstream", "test/bench/upstream or kube-controller-manager binary")
+	flag.StringVar(&o.upstream, "upstream", "bin/kube-controller-manager", "kube-controller-manager binary")
 	flag.IntVar(&o.upstreamWorkers, "upstream-workers", 20, "Job and CronJob workers of upstream")
 	flag.IntVar(&o.gogc, "gogc", 100, "GOGC of both controllers")
 	flag.IntVar(&o.jobs, "jobs", 1000, "Jobs in scenario jobs")

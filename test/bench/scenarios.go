@@ -82,7 +82,7 @@ func (c *cluster) idleJob(ctx context.Context) (_ []metric, err error) {
 			return nil, err
 		}
 	}
-	return []metric{{"Create to Complete, p50 (s)", quantile(seconds, 0.5), ratioAtMost(0.05)}}, nil
+	return []metric{{"Create to Complete, p50 (s)", quantile(seconds, 0.5), ratioAtMost(0.05)}, c.peakMemory(nil)}, nil
 }
 
 // restart measures from the start of the process to the pod of a Job that was submitted while it was down.

@@ -57,7 +57,9 @@ func NewRetry(f *command.Factory, run func(context.Context, *Options) error) *co
   other Job     runs the missing completions
   Volcano Job   runs all pods of each task in which a pod did not succeed, with the old Job's volume claims;
                 with the svc plugin or a TaskCompleted policy the tasks cooperate, so all of them run
-  JobFlow       resumes at the failed steps, with the current JobTemplates; no step may still be running`,
+  JobFlow       resumes at the failed steps, with the current JobTemplates; no step may still be running
+
+If the workload was already retried, the command fails and names the latest retry. --name overrides this.`,
 		Example: `  # Run the failed indexes of a Job again, and wait
   drover retry render --failed --wait
 
@@ -181,19 +183,18 @@ func (o *Options) explain(err error) error {
 	return problem
 }
 
-// object is an API object of any kind.
-type object interface {
-	runtime.Object
-	metav1.Object
-}
-
 // scopeAll is the scope of a workload that repeats all the work.
 const scopeAll = "everything"
 
 // repeat creates the new workload. scope describes which part of old it runs.
-func (o *Options) repeat(ctx context.Context, client kubernetes.Interface, old runtime.Object) (created object, scope string, err error) {
+func (o *Options) repeat(ctx context.Context, client kubernetes.Interface, old runtime.Object) (created workload.Object, scope string, err error) {
 	if o.Failed && !o.Ref.Kind.Summarize(old).Outcome.Ended() {
 		return nil, "", job.ErrGoesOn
+	}
+	if o.Failed && o.Name == "" {
+		if err := o.rejectSecondRetry(ctx, client, old.(workload.Object)); err != nil {
+			return nil, "", err
+		}
 	}
 	switch old := old.(type) {
 	case *batch.Job:
@@ -206,7 +207,7 @@ func (o *Options) repeat(ctx context.Context, client kubernetes.Interface, old r
 }
 
 // createNamed names next and calls create. Without --name, it tries numbered names until one is free.
-func (o *Options) createNamed(next object, create func() error) error {
+func (o *Options) createNamed(next workload.Object, create func() error) error {
 	verb := "rerun"
 	if o.Failed {
 		verb = "retry"

@@ -16,13 +16,14 @@ import (
 
 	"github.com/drover-dev/drover/internal/cli/command"
 	"github.com/drover-dev/drover/internal/cli/run"
+	"github.com/drover-dev/drover/internal/cli/workload"
 	"github.com/drover-dev/drover/internal/core/job"
 )
 
 // removeWithin limits the deletion of a Job whose setup failed.
 const removeWithin = 10 * time.Second
 
-func (o *Options) repeatJob(ctx context.Context, client kubernetes.Interface, old *batchv1.Job) (created object, scope string, err error) {
+func (o *Options) repeatJob(ctx context.Context, client kubernetes.Interface, old *batchv1.Job) (created workload.Object, scope string, err error) {
 	r := &job.Remainder{Job: job.Rerun(old, ""), Text: scopeAll}
 	if o.Failed {
 		if r, err = job.Retry(old, ""); err != nil {

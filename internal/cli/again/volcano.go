@@ -22,7 +22,7 @@ import (
 	"github.com/drover-dev/drover/internal/core/vcjob"
 )
 
-func (o *Options) repeatVolcanoJob(ctx context.Context, client kubernetes.Interface, old *batch.Job) (object, string, error) {
+func (o *Options) repeatVolcanoJob(ctx context.Context, client kubernetes.Interface, old *batch.Job) (workload.Object, string, error) {
 	next, scope := &batch.Job{ObjectMeta: o.copyMeta(old), Spec: vcjob.Rerun(old)}, scopeAll
 	if o.Failed {
 		if next.Spec = vcjob.Retry(old); len(next.Spec.Tasks) == 0 {
@@ -33,7 +33,7 @@ func (o *Options) repeatVolcanoJob(ctx context.Context, client kubernetes.Interf
 	return next, scope, o.createVolcano(ctx, client, "jobs", next)
 }
 
-func (o *Options) repeatFlow(ctx context.Context, client kubernetes.Interface, old *flow.JobFlow) (created object, scope string, err error) {
+func (o *Options) repeatFlow(ctx context.Context, client kubernetes.Interface, old *flow.JobFlow) (created workload.Object, scope string, err error) {
 	next, scope := &flow.JobFlow{ObjectMeta: o.copyMeta(old), Spec: old.Spec}, scopeAll
 	if o.Failed {
 		if next.Spec, err = o.remainingSteps(ctx, client, old); err != nil {
@@ -63,7 +63,7 @@ func (o *Options) remainingSteps(ctx context.Context, client kubernetes.Interfac
 	return spec, nil
 }
 
-func (o *Options) createVolcano(ctx context.Context, client kubernetes.Interface, plural string, next object) error {
+func (o *Options) createVolcano(ctx context.Context, client kubernetes.Interface, plural string, next workload.Object) error {
 	kind := o.Ref.Kind.GroupVersionKind
 	next.GetObjectKind().SetGroupVersionKind(kind)
 	return o.createNamed(next, func() error {

@@ -98,7 +98,7 @@ func TestExplainSaysWhyAJobIsWhereItIs(t *testing.T) {
   pods      1 active (0 ready), 0 succeeded, 0 failed
   failures  0; the Job fails with more than 6
   waiting   pod j-a: 0/1 nodes are available: 1 Insufficient cpu.
-  now       pods that are active, of those wanted: 1 of 1
+  now       active pods: 1 of 1
 `,
 		},
 		"no pod can be made": {
@@ -110,7 +110,7 @@ func TestExplainSaysWhyAJobIsWhereItIs(t *testing.T) {
   pods      0 active (0 ready), 0 succeeded, 0 failed
   failures  0; the Job fails with more than 6
   warning   FailedCreate, 8s ago: Error creating: exceeded quota: q
-  now       pods wanted beyond those that are active: 1
+  now       pods to create: 1
 `,
 		},
 		"an index has failed": {
@@ -142,7 +142,7 @@ func TestExplainSaysWhyAJobIsWhereItIs(t *testing.T) {
   pods      1 active (0 ready), 0 succeeded, 0 failed
   failures  0; the Job fails with more than 6
   waiting   pod j-a: ErrImagePull: no such image
-  now       pods that are active, of those wanted: 1 of 1
+  now       active pods: 1 of 1
 `,
 		},
 		"a container is restarted again and again": {
@@ -157,7 +157,7 @@ func TestExplainSaysWhyAJobIsWhereItIs(t *testing.T) {
   pods      1 active (0 ready), 0 succeeded, 0 failed
   failures  0, and 2 restarts; the Job fails with more than 6, or with 6 restarts of its running pods
   failed    pod j-a: container main ended with 1, restarts: 2
-  now       pods that are active, of those wanted: 1 of 1
+  now       active pods: 1 of 1
 `,
 		},
 		"the failed pod was deleted": {
@@ -203,7 +203,7 @@ func TestExplainSaysWhyAJobIsWhereItIs(t *testing.T) {
   pods      1 active (1 ready), 0 succeeded, 0 failed
   failures  0; the Job fails with more than 6
   waiting   pod j-a: container main has ended, side runs on
-  now       pods that are active, of those wanted: 1 of 1
+  now       active pods: 1 of 1
 `,
 		},
 		"it is marked for Drover": {
@@ -212,7 +212,7 @@ func TestExplainSaysWhyAJobIsWhereItIs(t *testing.T) {
   done      0/1
   pods      0 active (0 ready), 0 succeeded, 0 failed
   failures  0; the Job fails with more than 6
-  now       pods wanted beyond those that are active: 1
+  now       pods to create: 1
 `,
 		},
 		"somebody else manages it": {

@@ -3,9 +3,11 @@
 package run
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"os"
 	"os/exec"
 	"path"
@@ -34,6 +36,10 @@ type rawFlags struct {
 	completions  int32
 	parallelism  int32
 	backoffLimit int32
+	perIndex     int32
+	each         string
+	cpu, memory  string
+	inheritEnv   bool
 }
 
 // parse reads the arguments, after the flags. dash is how many of them stand before "--"; negative if there is none.
@@ -82,7 +88,16 @@ func (o *Options) parse(flags *pflag.FlagSet, raw rawFlags, args []string, dash 
 	if err := o.parseDir(changed, raw.dir); err != nil {
 		return err
 	}
-	return o.parseSpec(changed, raw)
+	if err := cmp.Or(o.checkSchedule(changed), o.parseLimits(changed, raw)); err != nil {
+		return err
+	}
+	if err := o.parseSpec(changed, raw); err != nil {
+		return err
+	}
+	if raw.inheritEnv {
+		o.inheritEnv(changed("image") || !o.Factory.Target.IsPlane())
+	}
+	return nil
 }
 
 // withoutDashes returns the error for a command line that lacks "--", with the one that was probably meant: the first word is the
@@ -192,12 +207,24 @@ func (o *Options) parseSpec(changed func(flag string) bool, raw rawFlags) error 
 		{"completions", raw.completions, &o.Completions},
 		{"parallelism", raw.parallelism, &o.Parallelism},
 		{"backoff-limit", raw.backoffLimit, &o.BackoffLimit},
+		{"backoff-limit-per-index", raw.perIndex, &o.BackoffLimitPerIndex},
 	} {
 		if n.value < 0 {
 			return command.Usagef("--%s %d: must not be negative", n.flag, n.value)
 		}
 		if changed(n.flag) {
 			*n.field = &n.value
+		}
+	}
+	if err := o.parseItems(changed, raw); err != nil {
+		return err
+	}
+	if o.BackoffLimitPerIndex != nil {
+		if o.Indexed = true; o.Completions == nil {
+			return command.Usagef("--backoff-limit-per-index needs --completions or --each")
+		}
+		if raw.restart == string(corev1.RestartPolicyOnFailure) {
+			return command.Usagef("--each and --backoff-limit-per-index count failed pods: omit --restart OnFailure")
 		}
 	}
 	if o.Indexed && o.Completions == nil {
@@ -238,18 +265,20 @@ func newJob(o *Options) *batchv1.Job {
 		TypeMeta:   metav1.TypeMeta{APIVersion: batchv1.SchemeGroupVersion.String(), Kind: "Job"},
 		ObjectMeta: metav1.ObjectMeta{Name: o.Name, Labels: o.Labels},
 		Spec: batchv1.JobSpec{
-			Completions:  o.Completions,
-			Parallelism:  o.Parallelism,
-			BackoffLimit: o.BackoffLimit,
+			Completions:          o.Completions,
+			Parallelism:          o.Parallelism,
+			BackoffLimit:         o.BackoffLimit,
+			BackoffLimitPerIndex: o.BackoffLimitPerIndex,
 			Template: corev1.PodTemplateSpec{
 				ObjectMeta: metav1.ObjectMeta{Labels: o.Labels},
 				Spec: corev1.PodSpec{
 					RestartPolicy: o.Restart,
 					Containers: []corev1.Container{{
-						Name:    "main",
-						Image:   o.Image,
-						Command: words,
-						Env:     o.Env,
+						Name:      "main",
+						Image:     o.Image,
+						Command:   words,
+						Env:       o.Env,
+						Resources: corev1.ResourceRequirements{Requests: o.Resources, Limits: o.Resources},
 					}},
 				},
 			},
@@ -257,6 +286,12 @@ func newJob(o *Options) *batchv1.Job {
 	}
 	if o.Name == "" {
 		job.GenerateName = generateName(o)
+	}
+	if o.Deadline > 0 {
+		job.Spec.ActiveDeadlineSeconds = new(int64(math.Ceil(o.Deadline.Seconds())))
+	}
+	if o.Items != nil {
+		addItems(job, o.Items)
 	}
 	if o.Dir != "" {
 		shareDir(&job.Spec.Template.Spec, o.Dir)
@@ -298,17 +333,17 @@ func generateName(o *Options) string {
 }
 
 // print writes the Job in the chosen format, or the line that says what was done with it.
-func (o *Options) print(job *batchv1.Job, structured printers.ResourcePrinter, done string) error {
+func (o *Options) print(job workload.Object, structured printers.ResourcePrinter, done string) error {
 	out := o.Factory.Streams.Out
 	if structured == nil {
-		name := job.Name
+		name := job.GetName()
 		if name == "" {
-			name = job.GenerateName + "*"
+			name = job.GetGenerateName() + "*"
 		}
-		_, err := fmt.Fprintf(out, "%s%s\n", workload.Lookup("job").Qualified(name), done)
+		_, err := fmt.Fprintf(out, "%s%s\n", o.kind().Qualified(name), done)
 		return err
 	}
-	if job.UID != "" {
+	if job.GetUID() != "" {
 		return structured.PrintObj(job, out)
 	}
 	manifest, err := asManifest(job)
@@ -320,7 +355,7 @@ func (o *Options) print(job *batchv1.Job, structured printers.ResourcePrinter, d
 
 // asManifest returns a Job that no server has seen as a person would write it: without the empty structures that the Go
 // type drags along.
-func asManifest(job *batchv1.Job) (*unstructured.Unstructured, error) {
+func asManifest(job runtime.Object) (*unstructured.Unstructured, error) {
 	fields, err := runtime.DefaultUnstructuredConverter.ToUnstructured(job)
 	if err != nil {
 		return nil, fmt.Errorf("converting the job to a manifest: %w", err)

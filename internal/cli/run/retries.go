@@ -38,7 +38,7 @@ type retries struct {
 func (r *retries) observe(ctx context.Context) func(runtime.Object) {
 	return func(object runtime.Object) {
 		job, ok := object.(*batchv1.Job)
-		if !ok || r.o.BackoffLimit != nil || job.Spec.BackoffLimit == nil || workload.SummarizeJob(job).Status != workload.Retrying {
+		if !ok || r.o.BackoffLimit != nil || job.Spec.BackoffLimitPerIndex != nil || job.Spec.BackoffLimit == nil || workload.SummarizeJob(job).Status != workload.Retrying {
 			return
 		}
 		r.once.Do(func() {

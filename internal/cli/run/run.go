@@ -53,6 +53,12 @@ type Options struct {
 	Remove       bool
 	DryRun       string // "none", "client", "server"
 	Output       *printer.Flags
+
+	BackoffLimitPerIndex *int32
+	Items                []string            // one for each index
+	Resources            corev1.ResourceList // both requests and limits
+	Deadline             time.Duration       // 0: none
+	Schedule, TimeZone   string              // of a CronJob; "" for a single Job
 }
 
 // NewCommand returns the run command, which calls run with its options.
@@ -79,12 +85,25 @@ later, exits at once.
 A failed pod is retried up to 6 times, after 10 s, 20 s, 40 s and so on. If the program cannot be started at all, a
 waiting "drover run" sets backoffLimit to 0, unless --backoff-limit was given.
 
+--each creates one index per non-blank line, and needs Drover's Job controller. Items run --parallelism at a time and
+fail independently, without retries unless --backoff-limit-per-index is set; "drover retry NAME --failed" repeats the
+failed ones. The list may have 100,000 items and 240 KiB, and one item 100 KiB.
+
+--inherit-env omits variables that describe the shell or the pod, such as PWD and HOSTNAME. With --image or on another
+cluster it also omits PATH, HOME and TMPDIR.
+
 ` + command.ExitCodesHelp(),
 		Example: `  # Run a command and wait for it
   drover run --wait -- make all
 
   # Twenty pieces of work, five at a time; each finds its number in $JOB_COMPLETION_INDEX
   drover run render --completions 20 --parallelism 5 --indexed -- ./render.sh
+
+  # Compress every file in a list, four at a time
+  drover run --each files.txt --parallelism 4 -- sh -c 'gzip "$ITEM"'
+
+  # Run a script every night
+  drover run backup --schedule '30 2 * * *' --deadline 1h -- ./backup.sh
 
   # Print a manifest instead of running it
   drover run pi --dry-run=client -o yaml -- perl -Mbignum=bpi -wle 'print bpi(2000)'`,
@@ -109,6 +128,14 @@ waiting "drover run" sets backoffLimit to 0, unless --backoff-limit was given.
 	flags.Int32Var(&raw.parallelism, "parallelism", 0, "how many pods run at a time (default 1)")
 	flags.BoolVar(&o.Indexed, "indexed", false, "create an Indexed Job, in which each index must succeed once")
 	flags.Int32Var(&raw.backoffLimit, "backoff-limit", 0, "number of retries before the Job fails (default 6)")
+	flags.Int32Var(&raw.perIndex, "backoff-limit-per-index", 0, "number of retries for each index, whose failure then does not stop the others; implies --indexed")
+	flags.StringVar(&raw.each, "each", "", "run once for each line of `FILE` (- for standard input), with the line in $ITEM")
+	flags.StringVar(&raw.cpu, "cpu", "", "CPU request and limit of each pod, such as 2 or 500m")
+	flags.StringVar(&raw.memory, "memory", "", "memory request and limit of each pod, such as 512Mi")
+	flags.DurationVar(&o.Deadline, "deadline", 0, "fail the Job if it is active for longer than this, such as 30m (default: no limit)")
+	flags.BoolVar(&raw.inheritEnv, "inherit-env", false, "copy the current environment into the Job, where anyone who can read the Job can see it")
+	flags.StringVar(&o.Schedule, "schedule", "", "create a CronJob with this cron schedule instead of a Job")
+	flags.StringVar(&o.TimeZone, "time-zone", "", "time zone of --schedule, such as Europe/Berlin (default: the controller's)")
 	flags.BoolVar(&o.Wait, "wait", false, "wait for the Job to finish and exit with its result")
 	flags.DurationVar(&o.Timeout, "timeout", 0, "maximum time to wait (default: no limit)")
 	flags.BoolVar(&o.Logs, "logs", false, "follow the logs of all pods; implies --wait")
@@ -137,6 +164,9 @@ func Run(ctx context.Context, o *Options) error {
 	}
 	f := o.Factory
 	if o.DryRun == "client" {
+		if o.Schedule != "" {
+			return o.print(newCronJob(o), structured, " created (dry run)")
+		}
 		return o.print(newJob(o), structured, " created (dry run)")
 	}
 	client, err := f.Kubernetes()
@@ -147,13 +177,8 @@ func Run(ctx context.Context, o *Options) error {
 	if err != nil {
 		return err
 	}
-	opts := metav1.CreateOptions{FieldManager: command.FieldManager}
-	if o.DryRun == "server" {
-		opts.DryRun = []string{metav1.DryRunAll}
-	}
-	job := newJob(o)
-	job.Namespace = namespace
-	if job, err = CreateJob(ctx, f, client, job, opts); err != nil {
+	job, err := o.create(ctx, client, namespace)
+	if err != nil {
 		return o.explain(namespace, err)
 	}
 	if o.DryRun == "server" {
@@ -166,11 +191,11 @@ func Run(ctx context.Context, o *Options) error {
 		return o.print(job, structured, " created")
 	}
 
-	v, err := o.Await(ctx, client, namespace, workload.Ref{Kind: workload.Lookup(workload.Job), Name: job.Name}, job)
+	v, err := o.Await(ctx, client, namespace, workload.Ref{Kind: workload.Lookup(workload.Job), Name: job.GetName()}, job)
 	if o.Remove {
 		err = errors.Join(err, o.remove(ctx, client, namespace, job))
 	} else if ctx.Err() != nil {
-		f.Printf("%s is still running. Try: %s, or %s\n", v.Ref, f.Line("wait %s", job.Name), f.Line("delete %s", job.Name))
+		f.Printf("%s is still running. Try: %s, or %s\n", v.Ref, f.Line("wait %s", job.GetName()), f.Line("delete %s", job.GetName()))
 	}
 	if err != nil {
 		return err
@@ -181,6 +206,27 @@ func Run(ctx context.Context, o *Options) error {
 		}
 	}
 	return command.ExitWith(v.Code())
+}
+
+// kind returns the kind of the object that the command creates.
+func (o *Options) kind() *workload.Kind {
+	if o.Schedule != "" {
+		return workload.Lookup("cronjob")
+	}
+	return workload.Lookup(workload.Job)
+}
+
+func (o *Options) create(ctx context.Context, client kubernetes.Interface, namespace string) (workload.Object, error) {
+	opts := metav1.CreateOptions{FieldManager: command.FieldManager}
+	if o.DryRun == "server" {
+		opts.DryRun = []string{metav1.DryRunAll}
+	}
+	if o.Schedule != "" {
+		return client.BatchV1().CronJobs(namespace).Create(ctx, newCronJob(o), opts)
+	}
+	job := newJob(o)
+	job.Namespace = namespace
+	return CreateJob(ctx, o.Factory, client, job, opts)
 }
 
 // Await waits until a workload that was just created finishes, optionally printing its logs, and reports the result. It uses Factory,
@@ -240,25 +286,25 @@ func (o *Options) Await(ctx context.Context, client kubernetes.Interface, namesp
 }
 
 // remove deletes the Job that this command has created, even if ctx has ended.
-func (o *Options) remove(ctx context.Context, client kubernetes.Interface, namespace string, job *batchv1.Job) error {
+func (o *Options) remove(ctx context.Context, client kubernetes.Interface, namespace string, job metav1.Object) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), removeWithin)
 	defer cancel()
 	background := metav1.DeletePropagationBackground
-	err := client.BatchV1().Jobs(namespace).Delete(ctx, job.Name, metav1.DeleteOptions{
+	err := client.BatchV1().Jobs(namespace).Delete(ctx, job.GetName(), metav1.DeleteOptions{
 		PropagationPolicy: &background,
-		Preconditions:     &metav1.Preconditions{UID: &job.UID},
+		Preconditions:     &metav1.Preconditions{UID: new(job.GetUID())},
 	})
 	switch {
 	case err == nil:
-		o.Factory.Printf("%s deleted\n", workload.Lookup("job").Qualified(job.Name))
+		o.Factory.Printf("%s deleted\n", workload.Lookup("job").Qualified(job.GetName()))
 		return nil
 	case apierrors.IsNotFound(err), apierrors.IsConflict(err): // a conflict: another Job has the name by now
 		return nil
 	default:
 		return &command.Error{
-			Doing: fmt.Sprintf("deleting job %q in namespace %q, as --rm asks", job.Name, namespace),
+			Doing: fmt.Sprintf("deleting job %q in namespace %q, as --rm asks", job.GetName(), namespace),
 			Err:   err,
-			Try:   []string{o.Factory.Line("delete %s", job.Name)},
+			Try:   []string{o.Factory.Line("delete %s", job.GetName())},
 		}
 	}
 }
@@ -268,10 +314,10 @@ func (o *Options) explain(namespace string, err error) error {
 	if name == "" {
 		name = generateName(o)
 	}
-	problem := &command.Error{Doing: fmt.Sprintf("creating job %q in namespace %q", name, namespace), Err: err}
+	problem := &command.Error{Doing: fmt.Sprintf("creating %s %q in namespace %q", o.kind().Name, name, namespace), Err: err}
 	if apierrors.IsAlreadyExists(err) {
 		problem.Err = errors.New("it already exists")
-		problem.Try = []string{"another name, none to generate one, or first: " + o.Factory.Line("delete %s", o.Name)}
+		problem.Try = []string{"another name, none to generate one, or first: " + o.Factory.Line("delete %s", workload.Ref{Kind: o.kind(), Name: o.Name}.Arg())}
 	}
 	return problem
 }

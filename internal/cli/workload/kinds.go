@@ -20,6 +20,12 @@ import (
 	"k8s.io/client-go/kubernetes"
 )
 
+// Object is an API object of any kind.
+type Object interface {
+	runtime.Object
+	metav1.Object
+}
+
 // Kind is what the commands need to know about one kind of work.
 type Kind struct {
 	Name             string   // in the singular, lower case: "job"

@@ -14,6 +14,7 @@ func (c *Controllers) addVCJob(cfg config.Controllers, d volcanoDeps) error {
 	if cfg.Runs("vcjob") {
 		jobs := vcjob.Config{Workers: cfg.VCJobWorkers}
 		jobs.Options.Own, jobs.Options.Native = cfg.Gang == config.GangNone || d.native, d.native
+		jobs.Options.MaxPendingPods = cfg.MaxPendingPods
 		p, err := vcjob.New(jobs, d.kube, d.vc, c.kinds, d.caches, d.recorder, clock.RealClock{}, c.log.With("controller", "vcjob"))
 		if err := d.add("vcjob", kindsServed, p, err); err != nil {
 			return err

@@ -41,7 +41,7 @@ func main() {
 				return up.NewCommand(printer.RawStreams(f.Streams), version, func() (string, bool, error) {
 					dir, err := f.Target.PlaneDir()
 					return dir, f.Target.Named(), err
-				}, up.Run(parts()))
+				}, up.Run(parts))
 			},
 			func(f *command.Factory) *cobra.Command {
 				return down.NewCommand(f.Streams, f.Target.PlaneDir, down.Run)

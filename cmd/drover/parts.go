@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"net/url"
@@ -14,20 +15,24 @@ import (
 	"github.com/drover-dev/drover/internal/apis/volcano/scheduling"
 	"github.com/drover-dev/drover/internal/app"
 	"github.com/drover-dev/drover/internal/app/machine"
+	"github.com/drover-dev/drover/internal/archive/recorder"
+	"github.com/drover-dev/drover/internal/cli/up"
 	"github.com/drover-dev/drover/internal/config"
 	"github.com/drover-dev/drover/internal/controlplane"
+	"github.com/drover-dev/drover/internal/core/job"
 	"github.com/drover-dev/drover/internal/node/network"
 	"github.com/drover-dev/drover/internal/standalone"
 	"github.com/drover-dev/drover/internal/standalone/pki"
 )
 
 // parts are what a standalone plane consists of. Clients stop in reverse order: first what makes pods, then what runs them.
-func parts() standalone.Parts {
-	b := &builder{volcano: make(chan struct{})}
+func parts(o *up.Options) standalone.Parts {
+	b := &builder{options: o, volcano: make(chan struct{})}
 	return standalone.Parts{
 		ControlPlane: b.controlPlane,
 		Clients: []standalone.Builder{
-			{Name: "node", Build: node},
+			{Name: "archive", Build: b.archive},
+			{Name: "node", Build: b.node},
 			{Name: "controllers", Build: b.controllers},
 			{Name: "webhooks", Build: b.webhooks},
 		},
@@ -36,6 +41,8 @@ func parts() standalone.Parts {
 
 // builder builds the parts of one plane that know of each other.
 type builder struct {
+	options *up.Options
+	plane   *controlplane.Plane
 	volcano chan struct{} // closed once Volcano's kinds are served and their webhooks are in place
 	served  <-chan struct{}
 }
@@ -46,10 +53,11 @@ func (b *builder) controlPlane(_ context.Context, env *standalone.Env) (standalo
 	if (config.Controllers{Enabled: env.Controllers}).Runs("vcjob") {
 		coming = b.volcano
 	}
-	return controlplane.New(controlplane.Config{
+	var err error
+	b.plane, err = controlplane.New(controlplane.Config{
 		EtcdDir: env.Dir.Etcd(), EtcdSocket: env.Dir.EtcdSocket(), NoSync: env.Ephemeral,
 		Listener: env.Listener, ServiceCIDR: standalone.ServiceCIDR,
-		Runtime: env.Node.Runtime, Dial: network.Dialer(filepath.Join(env.Dir.Node(), "network")),
+		Runtime: env.Settings.Runtime, Dial: network.Dialer(filepath.Join(env.Dir.Node(), "network")),
 		Certs: controlplane.Certs{
 			CA:         pki.CAPath(keys),
 			ServerCert: pki.Server.CertPath(keys), ServerKey: pki.Server.KeyPath(keys),
@@ -60,21 +68,32 @@ func (b *builder) controlPlane(_ context.Context, env *standalone.Env) (standalo
 		FeatureGates: env.FeatureGates,
 		Log:          env.Log, Verbosity: env.Verbosity, Step: env.Step, Exiting: env.Fatal,
 	})
+	return b.plane, err
 }
 
-func node(_ context.Context, env *standalone.Env) (standalone.Part, error) {
+func (b *builder) archive(_ context.Context, env *standalone.Env) (standalone.Part, error) {
+	cfg := recorder.Config{
+		DataDir: string(env.Dir), Retention: recorder.DefaultRetention, MaxBytes: cmp.Or(env.Settings.ArchiveMaxBytes, recorder.DefaultMaxBytes), Log: env.Log,
+	}
+	if retention := env.Settings.ArchiveRetention; retention != nil {
+		cfg.Retention = retention.Duration
+	}
+	return recorder.New(cfg, b.plane.History())
+}
+
+func (b *builder) node(_ context.Context, env *standalone.Env) (standalone.Part, error) {
 	keys := env.Dir.PKI()
 	server, err := url.Parse(env.Server)
 	if err != nil {
 		return nil, err
 	}
 	return machine.New(machine.Config{
-		Name: env.NodeName, Dir: env.Dir.Node(), Hide: append([]string{string(env.Dir)}, env.Node.HidePaths...), Ephemeral: env.Ephemeral,
+		Name: env.NodeName, Dir: env.Dir.Node(), Hide: append([]string{string(env.Dir)}, b.options.Node.HidePaths...), Ephemeral: env.Ephemeral,
 		Bind: env.BindIP, APIServer: server.Host,
 		Cert: pki.Node.CertPath(keys), Key: pki.Node.KeyPath(keys), CA: pki.CAPath(keys),
 		Client: pki.KubeletClientName, Images: env.Images,
-		Runtime: env.Node.Runtime, ServiceCIDR: standalone.ServiceCIDR,
-		MaxLogBytes: env.Node.MaxLogBytes, PIDLimit: env.Node.PIDLimit,
+		Runtime: env.Settings.Runtime, ServiceCIDR: standalone.ServiceCIDR,
+		MaxLogBytes: b.options.Node.MaxLogBytes, PIDLimit: b.options.Node.PIDLimit, ResolvConf: cmp.Or(b.options.Node.ResolvConf, "/etc/resolv.conf"),
 	},
 		env.ClientConfig(controlplane.NodeUserPrefix+env.NodeName, controlplane.NodesGroup),
 		env.ClientConfig(controlplane.ProvisionerUser), env.Log)
@@ -83,6 +102,7 @@ func node(_ context.Context, env *standalone.Env) (standalone.Part, error) {
 func (b *builder) controllers(_ context.Context, env *standalone.Env) (standalone.Part, error) {
 	cfg := config.Controllers{
 		Manage: config.ManageAll, Enabled: env.Controllers, Gang: gangBackend(env), EventsWait: true, Groups: env.FeatureGates[config.GateWorkloadWithJob],
+		MaxPendingPods: job.StandaloneMaxPendingPods,
 	}
 	cfg.InstallKinds = cfg.Runs("vcjob")
 	c, err := app.NewControllers(cfg, env.ClientConfig(controlplane.ControllersUser), env.Log)

@@ -24,6 +24,7 @@ import (
 	"github.com/drover-dev/drover/internal/cli/cron"
 	deletecmd "github.com/drover-dev/drover/internal/cli/delete"
 	"github.com/drover-dev/drover/internal/cli/explain"
+	"github.com/drover-dev/drover/internal/cli/handover"
 	"github.com/drover-dev/drover/internal/cli/history"
 	"github.com/drover-dev/drover/internal/cli/kubectl"
 	"github.com/drover-dev/drover/internal/cli/logs"
@@ -199,6 +200,8 @@ func NewRoot(f *command.Factory, deps Deps) *cobra.Command {
 		next.NewCommand(f, next.Run),
 		history.NewCommand(f, history.Run),
 		trigger.NewCommand(f, trigger.Run),
+		handover.NewAdoptCommand(f, handover.Run),
+		handover.NewReleaseCommand(f, handover.Run),
 		cron.NewCommand(f, cron.RunLint),
 	)
 	group(other, "Other:", kubectl.NewCommand(f, kubectl.Run), newVersion(f))

@@ -32,11 +32,12 @@ import (
 
 // Plane is one control plane.
 type Plane struct {
-	config Config
-	server *apiServer
-	up     chan struct{} // closed when the API server has done everything that it does at its start
-	ready  chan struct{}
-	fatal  chan error // what ends the cluster from inside
+	config  Config
+	server  *apiServer
+	history History
+	up      chan struct{} // closed when the API server has done everything that it does at its start
+	ready   chan struct{}
+	fatal   chan error // what ends the cluster from inside
 }
 
 // New returns a plane of which nothing runs yet. It sets the feature gates and the loggers of the process.
@@ -56,6 +57,9 @@ func New(config Config) (*Plane, error) {
 
 // Ready is closed once a Job can be created and its pods be scheduled.
 func (p *Plane) Ready() <-chan struct{} { return p.ready }
+
+// History returns etcd's change history. It works once Ready is closed.
+func (p *Plane) History() History { return p.history }
 
 // ClientConfig returns how a part of this process reaches the API server as user, a member of groups, with the rights that
 // RBAC gives to that user. It works once Ready is closed, without a limit on its rate and without a connection, and speaks
@@ -166,7 +170,7 @@ func (p *Plane) run(ctx context.Context, failed chan<- error) error {
 	if ctx.Err() != nil {
 		return nil
 	}
-	p.server = server
+	p.server, p.history = server, History{store.Server.KV()}
 	ctx, cancel := context.WithCancel(ctx)
 	var maintenance sync.WaitGroup
 	defer maintenance.Wait()

@@ -31,6 +31,7 @@ const minFree = 128 << 20
 //	etcd/         the store
 //	run/          sockets
 //	logs/         what the components log
+//	archive/      finished runs and their logs
 //	node/         the node's own
 type Dir string
 
@@ -70,7 +71,7 @@ func (d Dir) format() string { return d.path(FormatFile) }
 func (d Dir) state() string  { return d.path("state.json") }
 
 // parts are all the names in a data directory; nothing else is ever removed.
-var parts = []string{"drover.json", "etcd", "kubeconfig", "lock", "logs", "node", "pki", "run", "state.json"}
+var parts = []string{"archive", "drover.json", "etcd", "kubeconfig", "lock", "logs", "node", "pki", "run", "state.json"}
 
 // DefaultDir returns the data directory of a user who names none: /var/lib/drover for root, $XDG_STATE_HOME/drover or
 // ~/.local/state/drover for others. A relative XDG_STATE_HOME is ignored, as its specification asks.
@@ -116,6 +117,19 @@ func open(d Dir, ephemeral bool, nodeName string) (*openDir, error) {
 		_ = os.Remove(string(d)) // nothing if it is not empty
 	}
 	return o, err
+}
+
+// Prepare creates and checks the data directory of config as Run does, for a caller that must store files in it first.
+func Prepare(config Config) error {
+	config, err := config.withDefaults()
+	if err != nil {
+		return err
+	}
+	o, err := open(config.Dir, config.Ephemeral, nodeNameFor(config.HostName))
+	if err != nil {
+		return err
+	}
+	return o.lock.release()
 }
 
 // openTemporary makes an ephemeral directory of its own.

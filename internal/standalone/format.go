@@ -20,8 +20,7 @@ type format struct {
 	Made bool `json:"made"`
 	// NodeName is the name of the node. It stays when the machine gets another host name, because pods refer to it.
 	NodeName string `json:"nodeName"`
-	// Runtime is the last --runtime that started successfully; "" means host.
-	Runtime string `json:"runtime,omitempty"`
+	Settings
 }
 
 func readFormat(d Dir) (format, error) {

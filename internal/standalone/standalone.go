@@ -49,7 +49,7 @@ type Config struct {
 	Controllers  []string // of ours, as config.Controllers has them
 	// Images say what images stand for on this machine; they go before the table that every node has.
 	Images    image.Table
-	Node      NodeOptions
+	Settings  Settings
 	Verbosity int    // of the log file: 0 to 10, as klog's
 	Version   string // of drover, for status
 	HostName  string // "": the machine's
@@ -137,7 +137,7 @@ type Env struct {
 	FeatureGates map[string]bool
 	Controllers  []string // of ours, as config.Controllers has them
 	Images       image.Table
-	Node         NodeOptions
+	Settings     Settings
 	// Listener is for the API server. Everything else that listens does so on BindIP, on a port of its own.
 	Listener net.Listener
 	BindIP   net.IP
@@ -262,7 +262,7 @@ func (r *run) prepare(ctx context.Context, log io.Writer) error {
 	server := (&net.TCPAddr{IP: reach(r.config.BindAddress), Port: port}).String()
 	r.env = Env{
 		Dir: r.config.Dir, Verbosity: r.config.Verbosity, Ephemeral: r.config.Ephemeral, FeatureGates: r.config.FeatureGates, Controllers: r.config.Controllers,
-		Images: r.config.Images, Node: r.nodeOptions(),
+		Images: r.config.Images, Settings: r.config.Settings.In(r.config.Dir),
 		Log:      slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelInfo - slog.Level(r.config.Verbosity)})),
 		Listener: listener, BindIP: r.config.BindAddress, NodeName: nodeName, Server: "https://" + server,
 		Step: r.progress.Step,
@@ -312,7 +312,7 @@ func (r *run) renewKeys() error {
 func (r *run) announce() error {
 	// The kubeconfig comes last: whoever has waited for it may ask for the status at once.
 	r.state.Phase = Ready
-	if err := errors.Join(r.storeRuntime(), r.dir.writeState(r.state)); err != nil {
+	if err := errors.Join(r.storeSettings(), r.dir.writeState(r.state)); err != nil {
 		return explain(r.config.Dir, err)
 	}
 	if err := writeKubeconfig(r.config.Dir, r.env.Server); err != nil {
@@ -321,7 +321,7 @@ func (r *run) announce() error {
 	r.env.Log.Info("Cluster is ready", "took", r.config.Clock.Since(r.began))
 	r.progress.Ready(Running{
 		Dir: r.config.Dir, Server: r.env.Server, Kubeconfig: r.dir.Kubeconfig(), Log: r.dir.Log(),
-		NodeName: r.env.NodeName, Ephemeral: r.config.Ephemeral, Runtime: r.env.Node.Runtime,
+		NodeName: r.env.NodeName, Ephemeral: r.config.Ephemeral, Runtime: r.env.Settings.Runtime,
 	})
 	return nil
 }

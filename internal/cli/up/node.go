@@ -8,25 +8,23 @@ import (
 
 	"github.com/spf13/pflag"
 	"k8s.io/apimachinery/pkg/api/resource"
-
-	"github.com/drover-dev/drover/internal/standalone"
 )
 
-// runtimes describes the values of --runtime in the startup output.
-var runtimes = map[string]string{
-	"host": "pods run this machine's programs; --runtime=oci runs their images",
-	"oci":  "pods run from their images, each with its own address",
+// NodeOptions are the settings of the node; see machine.Config.
+type NodeOptions struct {
+	HidePaths   []string
+	MaxLogBytes int64
+	PIDLimit    int64
+	ResolvConf  string
 }
 
 // nodeFlags are the flags that configure the node.
 type nodeFlags struct {
-	standalone.NodeOptions
+	NodeOptions
 	maxLogSize resource.QuantityValue
 }
 
 func (n *nodeFlags) addTo(flags *pflag.FlagSet) {
-	flags.StringVar(&n.Runtime, "runtime", "", "Default pod runtime: host or oci. Stored in the data directory; a new directory uses host")
-	flags.StringArrayVar(&n.RegistryMirrors, "registry-mirror", nil, "Registry mirror, as [REGISTRY=]URL; repeatable")
 	flags.StringArrayVar(&n.HidePaths, "hide-path", nil, "File or directory to hide from host-process pods; repeatable")
 	flags.Var(&n.maxLogSize, "max-log-size", "Total size of container logs, such as 2Gi (0: a tenth of the disk, at most 10Gi)")
 	flags.Int64Var(&n.PIDLimit, "container-max-pids", 0, "Maximum number of processes in a container (0: half of the machine's limit, -1: no limit)")
@@ -34,11 +32,8 @@ func (n *nodeFlags) addTo(flags *pflag.FlagSet) {
 }
 
 // options validates the flags. Paths become absolute, because a detached cluster changes its working directory.
-func (n *nodeFlags) options() (standalone.NodeOptions, error) {
+func (n *nodeFlags) options() (NodeOptions, error) {
 	o := n.NodeOptions
-	if o.Runtime != "" && runtimes[o.Runtime] == "" {
-		return o, fmt.Errorf("--runtime=%s: use host or oci", o.Runtime)
-	}
 	if o.MaxLogBytes = n.maxLogSize.Value(); o.MaxLogBytes != 0 && o.MaxLogBytes < 1<<20 {
 		return o, fmt.Errorf("--max-log-size=%s: use at least 1Mi, or 0 for the default", n.maxLogSize.String())
 	}

@@ -41,8 +41,9 @@ type Options struct {
 	Controllers  []string // of Drover's
 	Verbosity    int
 	// Images is the path of a table of images; "": ImagesFile in the data directory, if it is there.
-	Images string
-	Node   standalone.NodeOptions
+	Images   string
+	Node     NodeOptions
+	Settings standalone.Settings
 }
 
 // ImagesFile is the name of the table of images in a data directory.
@@ -56,6 +57,7 @@ func NewCommand(
 ) *cobra.Command {
 	o := &Options{Streams: streams, Version: version}
 	var node nodeFlags
+	var stored storedFlags
 	bind := "127.0.0.1"
 	cmd := &cobra.Command{
 		Use:   "up",
@@ -97,6 +99,9 @@ Exit codes:
 			if o.Node, err = node.options(); err != nil {
 				return err
 			}
+			if o.Settings, err = stored.settings(cmd.Flags()); err != nil {
+				return err
+			}
 			return run(cmd.Context(), o)
 		},
 	}
@@ -113,11 +118,12 @@ Exit codes:
 		"YAML file that maps images to programs for the host runtime; defaults to "+ImagesFile+" in the data directory, if present")
 	flags.IntVarP(&o.Verbosity, "v", "v", 0, "Log verbosity, 0 to 10")
 	node.addTo(flags)
+	stored.addTo(flags)
 	return cmd
 }
 
 // Run returns the function that runs a plane of parts until ctx ends, or starts one in the background.
-func Run(parts standalone.Parts) func(context.Context, *Options) error {
+func Run(parts func(*Options) standalone.Parts) func(context.Context, *Options) error {
 	return func(ctx context.Context, o *Options) error {
 		child := inheritedPipe()
 		if o.Detach && child == nil {
@@ -149,8 +155,8 @@ func Run(parts standalone.Parts) func(context.Context, *Options) error {
 		}
 		return standalone.Run(ctx, standalone.Config{
 			Dir: o.Dir, BindAddress: o.BindAddress, Port: o.Port, Ephemeral: o.Ephemeral, FeatureGates: o.FeatureGates, Controllers: o.Controllers,
-			Verbosity: o.Verbosity, Version: o.Version, Images: images, Node: o.Node,
-		}, parts, t)
+			Verbosity: o.Verbosity, Version: o.Version, Images: images, Settings: o.Settings,
+		}, parts(o), t)
 	}
 }
 

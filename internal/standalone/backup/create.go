@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/drover-dev/drover/internal/archive"
 	"github.com/drover-dev/drover/internal/standalone"
 )
 
@@ -71,5 +72,8 @@ func writeCluster(ctx context.Context, w *tar.Writer, dir standalone.Dir, stagin
 	if err := writeTrees(ctx, w, string(dir), standalone.FormatFile, "images.yaml", "pki", "node/logs", "node/retained"); err != nil {
 		return err
 	}
-	return writeTrees(ctx, w, staging, snapshotName)
+	if err := archive.Snapshot(ctx, string(dir), filepath.Join(staging, "archive")); err != nil {
+		return err
+	}
+	return writeTrees(ctx, w, staging, snapshotName, "archive")
 }

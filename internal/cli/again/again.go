@@ -24,8 +24,8 @@ import (
 	"github.com/drover-dev/drover/internal/cli/pick"
 	"github.com/drover-dev/drover/internal/cli/printer"
 	"github.com/drover-dev/drover/internal/cli/run"
-	"github.com/drover-dev/drover/internal/cli/workload"
 	"github.com/drover-dev/drover/internal/core/job"
+	"github.com/drover-dev/drover/internal/query/workload"
 )
 
 // maxNames is how many names are tried.

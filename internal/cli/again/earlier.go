@@ -12,8 +12,8 @@ import (
 	"k8s.io/client-go/kubernetes"
 
 	"github.com/drover-dev/drover/internal/cli/command"
-	"github.com/drover-dev/drover/internal/cli/workload"
 	"github.com/drover-dev/drover/internal/core/job"
+	"github.com/drover-dev/drover/internal/query/workload"
 )
 
 // rejectSecondRetry fails if old was already retried, because the work that succeeded in that retry would run again.

@@ -16,8 +16,8 @@ import (
 
 	"github.com/drover-dev/drover/internal/cli/command"
 	"github.com/drover-dev/drover/internal/cli/run"
-	"github.com/drover-dev/drover/internal/cli/workload"
 	"github.com/drover-dev/drover/internal/core/job"
+	"github.com/drover-dev/drover/internal/query/workload"
 )
 
 // removeWithin limits the deletion of a Job whose setup failed.

@@ -16,10 +16,10 @@ import (
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/apis/volcano/flow"
 	"github.com/drover-dev/drover/internal/cli/command"
-	"github.com/drover-dev/drover/internal/cli/workload"
 	"github.com/drover-dev/drover/internal/core/job"
 	"github.com/drover-dev/drover/internal/core/jobflow"
 	"github.com/drover-dev/drover/internal/core/vcjob"
+	"github.com/drover-dev/drover/internal/query/workload"
 )
 
 func (o *Options) repeatVolcanoJob(ctx context.Context, client kubernetes.Interface, old *batch.Job) (workload.Object, string, error) {

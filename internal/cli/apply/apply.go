@@ -21,7 +21,7 @@ import (
 
 	"github.com/drover-dev/drover/internal/cli/command"
 	"github.com/drover-dev/drover/internal/cli/target"
-	"github.com/drover-dev/drover/internal/cli/workload"
+	"github.com/drover-dev/drover/internal/query/workload"
 )
 
 // Options is what the command line asks for. The many flags of kubectl's apply stay in its own structures.

@@ -7,21 +7,18 @@ package explain
 import (
 	"context"
 	"fmt"
-	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/duration"
 	"k8s.io/client-go/kubernetes"
 
 	"github.com/drover-dev/drover/internal/cli/command"
 	"github.com/drover-dev/drover/internal/cli/gone"
 	"github.com/drover-dev/drover/internal/cli/pick"
-	"github.com/drover-dev/drover/internal/cli/printer"
-	"github.com/drover-dev/drover/internal/cli/workload"
 	"github.com/drover-dev/drover/internal/core/job"
+	"github.com/drover-dev/drover/internal/query/explain"
+	"github.com/drover-dev/drover/internal/query/workload"
 )
 
 // Options is what the command line asks for.
@@ -77,7 +74,7 @@ func Run(ctx context.Context, o *Options) error {
 	if err != nil {
 		return err
 	}
-	text, err := explain(ctx, f, client, namespace, o.Ref)
+	text, err := describe(ctx, f, client, namespace, o.Ref)
 	if err != nil {
 		return pick.Explain(ctx, f, o.Ref, "explaining", err)
 	}
@@ -85,10 +82,10 @@ func Run(ctx context.Context, o *Options) error {
 	return err
 }
 
-func explain(ctx context.Context, f *command.Factory, client kubernetes.Interface, namespace string, ref workload.Ref) (string, error) {
+func describe(ctx context.Context, f *command.Factory, client kubernetes.Interface, namespace string, ref workload.Ref) (string, error) {
 	now := f.Clock.Now()
 	if ref.Kind.Name == workload.Job {
-		v, err := ObserveJob(ctx, client, namespace, ref.Name, now)
+		v, err := explain.ObserveJob(ctx, client, namespace, ref.Name, now)
 		if err != nil {
 			return "", err
 		}
@@ -96,42 +93,12 @@ func explain(ctx context.Context, f *command.Factory, client kubernetes.Interfac
 		if f.Target.IsPlane() {
 			v.MaxPendingPods = job.StandaloneMaxPendingPods
 		}
-		return JobText(v), nil
+		return explain.JobText(v), nil
 	}
 	if ref.Kind.Name == workload.JobFlow {
 		return explainFlow(ctx, f, client, namespace, ref.Name)
 	}
 	return explainVolcanoJob(ctx, f, client, namespace, ref.Name)
-}
-
-// whyPending says why a pod does not run.
-func whyPending(p *corev1.Pod) string {
-	for _, c := range p.Status.Conditions {
-		if c.Type == corev1.PodScheduled && c.Status == corev1.ConditionFalse {
-			return c.Message
-		}
-	}
-	if trouble := workload.PodTrouble(p); trouble != "" {
-		return trouble
-	}
-	if p.Spec.NodeName != "" {
-		return "its containers are being created"
-	}
-	return "not scheduled yet"
-}
-
-// report is an explanation: a headline, followed by labelled lines.
-type report struct{ strings.Builder }
-
-func (r *report) line(label, format string, args ...any) {
-	fmt.Fprintf(r, "  %-9s %s\n", label, printer.Escape(fmt.Sprintf(format, args...)))
-}
-
-// warning adds a line for e, which may be nil.
-func (r *report) warning(e *corev1.Event, now time.Time) {
-	if e != nil {
-		r.line("warning", "%s, %s ago: %s", e.Reason, duration.HumanDuration(now.Sub(workload.Seen(e))), e.Message)
-	}
 }
 
 // eventsOf returns the events of an object. An explanation is still useful without them, so it ignores errors.

@@ -13,8 +13,9 @@ import (
 
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/cli/command"
-	"github.com/drover-dev/drover/internal/cli/workload"
 	"github.com/drover-dev/drover/internal/core/jobflow"
+	"github.com/drover-dev/drover/internal/query/explain"
+	"github.com/drover-dev/drover/internal/query/workload"
 )
 
 // explainFlow explains a JobFlow, and then each of its Jobs that has failed.
@@ -23,21 +24,21 @@ func explainFlow(ctx context.Context, f *command.Factory, client kubernetes.Inte
 	if err != nil {
 		return "", err
 	}
-	var r report
+	var r explain.Report
 	summary, plan := workload.SummarizeJobFlow(o.Flow), jobflow.Decide(o)
 	fmt.Fprintf(&r, "%s is %s\n", name, summary.Status)
 	if summary.Message != "" {
-		r.line("because", "%s", summary.Message)
+		r.Line("because", "%s", summary.Message)
 	}
-	r.line("done", "%s steps", summary.Done)
+	r.Line("done", "%s steps", summary.Done)
 	for _, e := range jobflow.InOrder(plan.Entries) {
-		r.line("step", "%s: %s", e.Name, describeStep(e, o.Jobs[e.Job]))
+		r.Line("step", "%s: %s", e.Name, describeStep(e, o.Jobs[e.Job]))
 	}
 	if !summary.Outcome.Ended() {
-		r.warning(workload.NewestWarning(eventsOf(ctx, client, o.Flow)), o.Now)
+		r.Warning(workload.NewestWarning(eventsOf(ctx, client, o.Flow)), o.Now)
 	}
 	if summary.Outcome == workload.Failed {
-		r.line("next", "%s", f.Line("retry jobflow/%s --failed", name))
+		r.Line("next", "%s", f.Line("retry jobflow/%s --failed", name))
 	}
 	for _, failed := range slices.Concat(o.Flow.Status.FailedJobs, o.Flow.Status.TerminatedJobs) {
 		switch text, err := explainVolcanoJob(ctx, f, client, namespace, failed); {

@@ -4,38 +4,30 @@ package explain
 
 import (
 	"context"
-	"fmt"
 	"slices"
-	"strings"
-	"time"
 
-	"github.com/dustin/go-humanize/english"
 	corev1 "k8s.io/api/core/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/duration"
 	"k8s.io/client-go/kubernetes"
 
-	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/cli/command"
 	"github.com/drover-dev/drover/internal/cli/gone"
-	"github.com/drover-dev/drover/internal/cli/workload"
 	"github.com/drover-dev/drover/internal/core/gang"
-	"github.com/drover-dev/drover/internal/core/podstate"
 	"github.com/drover-dev/drover/internal/core/vcjob"
+	"github.com/drover-dev/drover/internal/query/explain"
+	"github.com/drover-dev/drover/internal/query/workload"
 )
 
 // explainVolcanoJob returns Text, followed by the last pod failure, the last preemption and the last other warning.
 func explainVolcanoJob(ctx context.Context, f *command.Factory, client kubernetes.Interface, namespace, name string) (string, error) {
-	o, err := Observe(ctx, client, namespace, name, f.Clock.Now())
+	o, err := explain.Observe(ctx, client, namespace, name, f.Clock.Now())
 	if err != nil {
 		return "", err
 	}
-	var r report
-	r.WriteString(Text(o))
+	var r explain.Report
+	r.WriteString(explain.Text(o))
 	deleted, _, _ := gone.Pods(f, namespace, o.Job) // optional detail
 	if p := workload.LastFailed(slices.Concat(o.Pods, deleted)); p != nil {
-		r.line("failed", "pod %s: %s", p.Name, workload.PodFailure(p))
+		r.Line("failed", "pod %s: %s", p.Name, workload.PodFailure(p))
 	}
 	var preemptions, others []corev1.Event
 	for _, e := range eventsOf(ctx, client, o.Job) {
@@ -47,144 +39,7 @@ func explainVolcanoJob(ctx context.Context, f *command.Factory, client kubernete
 			others = append(others, e)
 		}
 	}
-	r.warning(workload.NewestWarning(preemptions), o.Now)
-	r.warning(workload.NewestWarning(others), o.Now)
+	r.Warning(workload.NewestWarning(preemptions), o.Now)
+	r.Warning(workload.NewestWarning(others), o.Now)
 	return r.String(), nil
-}
-
-// Observe reads what the API server holds of one Job.
-func Observe(ctx context.Context, client kubernetes.Interface, namespace, name string, now time.Time) (vcjob.Observed, error) {
-	object, err := workload.VCJobs(client, namespace).Get(ctx, name, metav1.GetOptions{})
-	if err != nil {
-		return vcjob.Observed{}, err
-	}
-	j := object.(*batch.Job)
-	pods, err := client.CoreV1().Pods(namespace).List(ctx, metav1.ListOptions{LabelSelector: batch.JobNameKey + "=" + name})
-	if err != nil {
-		return vcjob.Observed{}, fmt.Errorf("listing its pods: %w", err)
-	}
-	o := vcjob.Observed{Job: j, Prepared: true, Now: now, Options: vcjob.DefaultOptions()}
-	for i := range pods.Items {
-		if metav1.IsControlledBy(&pods.Items[i], j) {
-			o.Pods = append(o.Pods, &pods.Items[i])
-		}
-	}
-	workload.AddWarnings(ctx, client, o.Pods)
-	group, err := workload.PodGroups(client, namespace).Get(ctx, vcjob.GroupName(j), metav1.GetOptions{})
-	switch {
-	case err == nil:
-		o.Group = group
-	case !apierrors.IsNotFound(err):
-		return o, fmt.Errorf("reading its PodGroup: %w", err)
-	}
-	commands, err := workload.VCCommands(client, namespace).List(ctx, metav1.ListOptions{})
-	if err != nil {
-		return o, fmt.Errorf("listing Commands: %w", err)
-	}
-	for i := range commands.Items {
-		if c := &commands.Items[i]; c.TargetObject != nil && c.TargetObject.Kind == "Job" && c.TargetObject.Name == name {
-			o.Commands = append(o.Commands, c)
-		}
-	}
-	return o, nil
-}
-
-// Text says why a Job is where it is, and what follows.
-func Text(o vcjob.Observed) string {
-	var b report
-	s := &o.Job.Status
-	phase := string(s.State.Phase)
-	if phase == "" {
-		phase = "not reconciled by a controller yet"
-	}
-	fmt.Fprintf(&b, "%s is %s", o.Job.Name, phase)
-	if at := s.State.LastTransitionTime; !at.IsZero() {
-		fmt.Fprintf(&b, " since %s (%s)", at.UTC().Format(time.RFC3339), duration.HumanDuration(o.Now.Sub(at.Time)))
-	}
-	b.WriteString("\n")
-	if s.State.Message != "" {
-		b.line("because", "%s", s.State.Message)
-	}
-	plan := vcjob.Decide(o)
-	numbers := s
-	if next := plan.Status; next != nil && next.State.Phase == s.State.Phase { // the stored ones may be a moment behind
-		numbers = next
-	}
-	b.line("pods", "%s", counts(numbers))
-	b.line("restarts", "%d; the Job fails at maxRetry %d", s.RetryCount, vcjob.MaxRetry(o.Job))
-	if len(s.Conditions) > 0 {
-		var way []string
-		for _, c := range s.Conditions {
-			at := ""
-			if c.LastTransitionTime != nil {
-				at = " " + c.LastTransitionTime.UTC().Format(time.TimeOnly)
-			}
-			way = append(way, string(c.Status)+at)
-		}
-		b.line("phases", "%s", strings.Join(way, ", "))
-	}
-	if g := o.Group; g != nil {
-		b.line("podgroup", "%s: %s, needs %s at once", g.Name, g.Status.Phase, english.Plural(int(g.Spec.MinMember), "pod", ""))
-	}
-	for _, text := range waiting(o.Pods) {
-		b.line("waiting", "%s", text)
-	}
-	for _, p := range o.Pods {
-		if n := podstate.Restarts(p); n > 0 && !podstate.IsFinished(p) {
-			b.line("restarted", "pod %s: %s%s", p.Name, english.Plural(n, "time", ""), lastEnd(p))
-		}
-	}
-	if at, limited := vcjob.Expiry(o.Job); limited {
-		b.line("deletion", "at %s, by ttlSecondsAfterFinished", at.UTC().Format(time.RFC3339))
-	}
-	for _, d := range plan.Delayed {
-		b.line("due", "%s on %s of %s at %s", d.Action, d.Event, d.About, d.Due.UTC().Format(time.RFC3339))
-	}
-	for _, line := range plan.Because {
-		b.line("now", "%s", line)
-	}
-	switch {
-	case len(plan.Because) > 0:
-	case plan.Now || plan.Group != nil && o.Group == nil || // what a PodGroup should say also depends on what is not looked at here
-		plan.DropObjects || len(plan.Create)+len(plan.Delete)+len(plan.Commands) > 0:
-		b.line("now", "the controller has pending changes to apply")
-	default:
-		b.line("now", "the controller has nothing to do")
-	}
-	return b.String()
-}
-
-func counts(s *batch.JobStatus) string {
-	var parts []string
-	for _, n := range []struct {
-		name  string
-		value int32
-	}{{"pending", s.Pending}, {"running", s.Running}, {"succeeded", s.Succeeded}, {"failed", s.Failed}, {"terminating", s.Terminating}, {"unknown", s.Unknown}} {
-		if n.value > 0 {
-			parts = append(parts, fmt.Sprintf("%d %s", n.value, n.name))
-		}
-	}
-	if len(parts) == 0 {
-		return "none"
-	}
-	return strings.Join(parts, ", ")
-}
-
-// lastEnd says how a container of p has ended that was restarted, or is about to be.
-func lastEnd(p *corev1.Pod) string {
-	for _, list := range [...][]corev1.ContainerStatus{p.Status.ContainerStatuses, p.Status.InitContainerStatuses} {
-		for i := range list {
-			c := &list[i]
-			end := workload.OwnEnd(p, c)
-			if end == nil || c.RestartCount == 0 {
-				continue
-			}
-			text := fmt.Sprintf("; container %s last ended with exit code %d", c.Name, end.ExitCode)
-			if w := c.State.Waiting; w != nil && w.Reason != "" {
-				text += " (" + w.Reason + ")"
-			}
-			return text
-		}
-	}
-	return ""
 }

@@ -8,8 +8,8 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/drover-dev/drover/internal/cli/command"
-	"github.com/drover-dev/drover/internal/cli/workload"
 	"github.com/drover-dev/drover/internal/node/retain"
+	"github.com/drover-dev/drover/internal/query/workload"
 	"github.com/drover-dev/drover/internal/standalone"
 )
 

@@ -18,7 +18,7 @@ import (
 	"github.com/drover-dev/drover/internal/cli/feed"
 	"github.com/drover-dev/drover/internal/cli/pick"
 	"github.com/drover-dev/drover/internal/cli/wait"
-	"github.com/drover-dev/drover/internal/cli/workload"
+	"github.com/drover-dev/drover/internal/query/workload"
 )
 
 // mostFollowed is how many logs are read at the same time. More must wait until one of these has ended.

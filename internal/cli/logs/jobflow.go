@@ -18,8 +18,8 @@ import (
 
 	"github.com/drover-dev/drover/internal/apis/volcano/flow"
 	"github.com/drover-dev/drover/internal/cli/wait"
-	"github.com/drover-dev/drover/internal/cli/workload"
 	"github.com/drover-dev/drover/internal/core/jobflow"
+	"github.com/drover-dev/drover/internal/query/workload"
 )
 
 // forStep returns the options for one Job of a JobFlow.

@@ -25,9 +25,9 @@ import (
 
 	"github.com/drover-dev/drover/internal/cli/command"
 	"github.com/drover-dev/drover/internal/cli/pick"
-	"github.com/drover-dev/drover/internal/cli/workload"
 	"github.com/drover-dev/drover/internal/core/indexset"
 	"github.com/drover-dev/drover/internal/node/retain"
+	"github.com/drover-dev/drover/internal/query/workload"
 )
 
 // aheadOfReader is how many logs are opened before their turn to be printed.

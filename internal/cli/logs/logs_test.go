@@ -24,8 +24,8 @@ import (
 
 	. "github.com/drover-dev/drover/internal/cli/clitest"
 	"github.com/drover-dev/drover/internal/cli/command"
-	"github.com/drover-dev/drover/internal/cli/workload"
 	"github.com/drover-dev/drover/internal/core/indexset"
+	"github.com/drover-dev/drover/internal/query/workload"
 )
 
 // parse returns the options that a command line gives.

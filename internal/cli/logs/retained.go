@@ -13,9 +13,9 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/drover-dev/drover/internal/cli/gone"
-	"github.com/drover-dev/drover/internal/cli/workload"
 	nodelogs "github.com/drover-dev/drover/internal/node/logs"
 	"github.com/drover-dev/drover/internal/node/retain"
+	"github.com/drover-dev/drover/internal/query/workload"
 )
 
 // retained returns the pods of object that are gone and whose logs the standalone node has kept, as they have not ended well. Those that

@@ -22,9 +22,9 @@ import (
 	"github.com/drover-dev/drover/internal/cli/command"
 	"github.com/drover-dev/drover/internal/cli/pick"
 	"github.com/drover-dev/drover/internal/cli/printer"
-	"github.com/drover-dev/drover/internal/cli/workload"
 	"github.com/drover-dev/drover/internal/core/cronjob"
 	"github.com/drover-dev/drover/internal/core/schedule"
+	"github.com/drover-dev/drover/internal/query/workload"
 )
 
 // Bounds of what is listed.

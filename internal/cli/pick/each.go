@@ -7,7 +7,7 @@ import (
 	"fmt"
 
 	"github.com/drover-dev/drover/internal/cli/command"
-	"github.com/drover-dev/drover/internal/cli/workload"
+	"github.com/drover-dev/drover/internal/query/workload"
 )
 
 // atOnce is how many objects are worked on at the same time.

@@ -21,7 +21,7 @@ import (
 	. "github.com/drover-dev/drover/internal/cli/clitest"
 	"github.com/drover-dev/drover/internal/cli/command"
 	"github.com/drover-dev/drover/internal/cli/pick"
-	"github.com/drover-dev/drover/internal/cli/workload"
+	"github.com/drover-dev/drover/internal/query/workload"
 )
 
 func TestParse(t *testing.T) {

@@ -24,8 +24,8 @@ import (
 	"k8s.io/cli-runtime/pkg/printers"
 
 	"github.com/drover-dev/drover/internal/cli/command"
-	"github.com/drover-dev/drover/internal/cli/workload"
 	"github.com/drover-dev/drover/internal/core/suggest"
+	"github.com/drover-dev/drover/internal/query/workload"
 )
 
 // rawFlags are flag values that mean something only together with whether they were given.

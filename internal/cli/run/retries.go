@@ -18,7 +18,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 
 	"github.com/drover-dev/drover/internal/cli/command"
-	"github.com/drover-dev/drover/internal/cli/workload"
+	"github.com/drover-dev/drover/internal/query/workload"
 )
 
 // lookEvery is how often pods are looked at whose containers are restarted.

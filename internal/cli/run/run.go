@@ -23,7 +23,7 @@ import (
 	"github.com/drover-dev/drover/internal/cli/logs"
 	"github.com/drover-dev/drover/internal/cli/printer"
 	"github.com/drover-dev/drover/internal/cli/wait"
-	"github.com/drover-dev/drover/internal/cli/workload"
+	"github.com/drover-dev/drover/internal/query/workload"
 )
 
 // DefaultImage is the image of a Job's container when --image is not given. On the standalone plane, whose image is the

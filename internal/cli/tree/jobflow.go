@@ -9,8 +9,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
-	"github.com/drover-dev/drover/internal/cli/workload"
 	"github.com/drover-dev/drover/internal/core/jobflow"
+	"github.com/drover-dev/drover/internal/query/workload"
 )
 
 // FlowText returns the tree of a JobFlow.

@@ -16,12 +16,12 @@ import (
 
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/cli/command"
-	"github.com/drover-dev/drover/internal/cli/explain"
 	"github.com/drover-dev/drover/internal/cli/pick"
 	"github.com/drover-dev/drover/internal/cli/printer"
-	"github.com/drover-dev/drover/internal/cli/workload"
 	"github.com/drover-dev/drover/internal/core/podstate"
 	"github.com/drover-dev/drover/internal/core/vcjob"
+	"github.com/drover-dev/drover/internal/query/explain"
+	"github.com/drover-dev/drover/internal/query/workload"
 )
 
 // Options is what the command line asks for.

@@ -14,11 +14,11 @@ import (
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/apis/volcano/flow"
 	"github.com/drover-dev/drover/internal/apis/volcano/scheduling"
-	"github.com/drover-dev/drover/internal/cli/explain"
 	"github.com/drover-dev/drover/internal/cli/tree"
-	"github.com/drover-dev/drover/internal/cli/workload"
 	"github.com/drover-dev/drover/internal/core/jobflow"
 	"github.com/drover-dev/drover/internal/core/vcjob"
+	"github.com/drover-dev/drover/internal/query/explain"
+	"github.com/drover-dev/drover/internal/query/workload"
 )
 
 var now = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)

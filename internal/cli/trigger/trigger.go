@@ -14,9 +14,9 @@ import (
 
 	"github.com/drover-dev/drover/internal/cli/command"
 	"github.com/drover-dev/drover/internal/cli/pick"
-	"github.com/drover-dev/drover/internal/cli/workload"
 	"github.com/drover-dev/drover/internal/controller/reconcile"
 	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/query/workload"
 )
 
 // Options holds the parsed command line.

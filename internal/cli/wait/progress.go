@@ -17,7 +17,7 @@ import (
 
 	"github.com/drover-dev/drover/internal/cli/command"
 	"github.com/drover-dev/drover/internal/cli/printer"
-	"github.com/drover-dev/drover/internal/cli/workload"
+	"github.com/drover-dev/drover/internal/query/workload"
 )
 
 const (

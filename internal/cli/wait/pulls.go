@@ -14,7 +14,7 @@ import (
 
 	"github.com/drover-dev/drover/internal/cli/command"
 	"github.com/drover-dev/drover/internal/cli/printer"
-	"github.com/drover-dev/drover/internal/cli/workload"
+	"github.com/drover-dev/drover/internal/query/workload"
 )
 
 // pullReporter prints the progress of image pulls from the events of one starting pod at a time. The other pods of a workload usually

@@ -11,8 +11,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/drover-dev/drover/internal/cli/clitest"
-	"github.com/drover-dev/drover/internal/cli/workload"
 	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/query/workload"
 )
 
 func TestCronJob(t *testing.T) {

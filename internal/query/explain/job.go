@@ -17,9 +17,9 @@ import (
 	"k8s.io/apimachinery/pkg/util/duration"
 	"k8s.io/client-go/kubernetes"
 
-	"github.com/drover-dev/drover/internal/cli/workload"
 	"github.com/drover-dev/drover/internal/core/job"
 	"github.com/drover-dev/drover/internal/core/podstate"
+	"github.com/drover-dev/drover/internal/query/workload"
 )
 
 // JobView is what the API server holds of one Job of Kubernetes.
@@ -60,7 +60,7 @@ func ObserveJob(ctx context.Context, client kubernetes.Interface, namespace, nam
 
 // JobText says where a Job is and why, and what follows. It asks the function that the controller asks.
 func JobText(v JobView) string {
-	var b report
+	var b Report
 	j := v.Job
 	sum := workload.SummarizeJob(j)
 	fmt.Fprintf(&b, "%s is %s", j.Name, sum.Status)
@@ -73,27 +73,27 @@ func JobText(v JobView) string {
 	}
 	b.WriteString("\n")
 	if why := whyJob(j, sum); why != "" {
-		b.line("because", "%s", why)
+		b.Line("because", "%s", why)
 	}
-	b.line("done", "%s", sum.Done)
-	b.line("pods", "%s", jobPods(&j.Status))
-	b.line("failures", "%s", failures(v))
+	b.Line("done", "%s", sum.Done)
+	b.Line("pods", "%s", jobPods(&j.Status))
+	b.Line("failures", "%s", failures(v))
 	if limit := j.Spec.ActiveDeadlineSeconds; limit != nil && j.Status.StartTime != nil && job.Finished(j) == nil {
 		at := j.Status.StartTime.Add(time.Duration(*limit) * time.Second)
-		b.line("deadline", "%s (in %s)", at.UTC().Format(time.RFC3339), duration.HumanDuration(max(0, at.Sub(v.Now))))
+		b.Line("deadline", "%s (in %s)", at.UTC().Format(time.RFC3339), duration.HumanDuration(max(0, at.Sub(v.Now))))
 	}
 	if p := workload.LastFailed(slices.Concat(v.Pods, v.Gone)); p != nil {
-		b.line("failed", "pod %s: %s", p.Name, workload.PodFailure(p))
+		b.Line("failed", "pod %s: %s", p.Name, workload.PodFailure(p))
 	}
 	if job.Finished(j) != nil {
 		return b.String()
 	}
 	for _, text := range waiting(v.Pods) {
-		b.line("waiting", "%s", text)
+		b.Line("waiting", "%s", text)
 	}
-	b.warning(v.Told, v.Now)
+	b.Warning(v.Told, v.Now)
 	for _, text := range next(v) {
-		b.line("now", "%s", text)
+		b.Line("now", "%s", text)
 	}
 	return b.String()
 }

@@ -25,7 +25,8 @@ const module = "github.com/drover-dev/drover/"
 // own group's lines above; packages of one line do not import each other unless one is below the other.
 var layers = [][]string{
 	{"internal/apis", "internal/core/indexset", "internal/core/backoff", "internal/core/podstate", "internal/core/schedule", "internal/core/suggest", "internal/core/gang", "internal/atomicfile", "internal/certs", "internal/version", "deploy"},
-	{"internal/core/job", "internal/core/cronjob", "internal/core/vcjob", "internal/core/queue", "internal/core/jobflow", "internal/core/crontab", "internal/config"},
+	{"internal/core/job", "internal/core/cronjob", "internal/core/vcjob", "internal/core/queue", "internal/core/crontab", "internal/config"},
+	{"internal/core/jobflow"},
 	{"internal/kubeclient", "internal/testutil"},
 	{"internal/controller", "internal/admission", "internal/node"},
 	{"internal/archive", "internal/notify"},

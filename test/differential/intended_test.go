@@ -24,6 +24,12 @@ type difference struct {
 // intended are all differences that are meant to be. One that is not seen any more fails the test as well.
 var intended = []difference{
 	{
+		history: "many-pods", at: "complete",
+		drover:     []string{`event of job-controller on Job job: Normal Completed "Job completed" ×1`},
+		why:        "upstream's spam filter has spent the Job's budget on SuccessfulCreate events",
+		documented: "event spam filter",
+	},
+	{
 		history: "suspended-after-enough-successes", at: "cut",
 		drover: []string{
 			"job job: status.conditions[2].*", "job job: status.completionTime: *", "job job: status.startTime: *",

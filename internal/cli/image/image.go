@@ -1,0 +1,58 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Package image implements "drover image", which manages the images of the standalone cluster. It works on the data directory, whether
+// or not the cluster is running.
+package image
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"syscall"
+
+	"github.com/spf13/cobra"
+
+	"github.com/drover-dev/drover/internal/cli/command"
+	"github.com/drover-dev/drover/internal/node/image/store"
+	"github.com/drover-dev/drover/internal/node/rootless"
+)
+
+// NewCommand returns the command. nodeDir returns the node's directory in the data directory.
+func NewCommand(streams command.Streams, nodeDir func() (string, error)) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "image",
+		Aliases: []string{"images"},
+		Short:   "Manage the container images of the standalone cluster",
+		Long: `Manage the container images that the standalone cluster runs with --runtime=oci.
+
+These commands work on the data directory, whether or not the cluster is running.`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	c := commands{Streams: streams, nodeDir: nodeDir}
+	cmd.AddCommand(c.list(), c.pull(), c.load(), c.remove(), c.prune())
+	return cmd
+}
+
+type commands struct {
+	command.Streams
+	nodeDir func() (string, error)
+}
+
+// openForWriting opens the store. Without root, it first re-executes the command in the cluster's user namespace, which owns the layers.
+func (c commands) openForWriting() (*store.Store, error) {
+	dir, err := c.nodeDir()
+	if err != nil {
+		return nil, err
+	}
+	// Layers that root unpacks are unusable in a rootless cluster, and its user could not delete them.
+	if info, err := os.Stat(dir); err == nil {
+		if stat, ok := info.Sys().(*syscall.Stat_t); ok && int(stat.Uid) != os.Geteuid() {
+			return nil, fmt.Errorf("%s belongs to user %d; run this command as that user", dir, stat.Uid)
+		}
+	}
+	if err := rootless.Enter(dir); err != nil {
+		return nil, err
+	}
+	return store.Open(store.Config{Dir: filepath.Join(dir, store.DirName)})
+}

@@ -15,12 +15,14 @@ import (
 	backupcmd "github.com/drover-dev/drover/internal/cli/backup"
 	"github.com/drover-dev/drover/internal/cli/command"
 	"github.com/drover-dev/drover/internal/cli/down"
+	"github.com/drover-dev/drover/internal/cli/image"
 	"github.com/drover-dev/drover/internal/cli/printer"
 	"github.com/drover-dev/drover/internal/cli/release"
 	"github.com/drover-dev/drover/internal/cli/service"
 	"github.com/drover-dev/drover/internal/cli/status"
 	"github.com/drover-dev/drover/internal/cli/up"
 	"github.com/drover-dev/drover/internal/controlplane"
+	"github.com/drover-dev/drover/internal/standalone"
 	"github.com/drover-dev/drover/internal/standalone/backup"
 )
 
@@ -48,6 +50,12 @@ func main() {
 			},
 			func(f *command.Factory) *cobra.Command {
 				return status.NewCommand(f.Streams, f.Target.PlaneDir, status.Run)
+			},
+			func(f *command.Factory) *cobra.Command {
+				return image.NewCommand(f.Streams, func() (string, error) {
+					dir, err := f.Target.PlaneDir()
+					return standalone.Dir(dir).Node(), err
+				})
 			},
 			service.NewCommand,
 			func(f *command.Factory) *cobra.Command { return backupcmd.NewBackup(f, etcd) },

@@ -8,10 +8,13 @@ import (
 
 	"github.com/spf13/pflag"
 	"k8s.io/apimachinery/pkg/api/resource"
+
+	"github.com/drover-dev/drover/internal/node/image/store"
 )
 
 // NodeOptions are the settings of the node; see machine.Config.
 type NodeOptions struct {
+	Registries  store.Registries
 	HidePaths   []string
 	MaxLogBytes int64
 	PIDLimit    int64
@@ -25,6 +28,7 @@ type nodeFlags struct {
 }
 
 func (n *nodeFlags) addTo(flags *pflag.FlagSet) {
+	n.Registries.AddFlags(flags)
 	flags.StringArrayVar(&n.HidePaths, "hide-path", nil, "File or directory to hide from host-process pods; repeatable")
 	flags.Var(&n.maxLogSize, "max-log-size", "Total size of container logs, such as 2Gi (0: a tenth of the disk, at most 10Gi)")
 	flags.Int64Var(&n.PIDLimit, "container-max-pids", 0, "Maximum number of processes in a container (0: half of the machine's limit, -1: no limit)")
@@ -54,7 +58,7 @@ func (n *nodeFlags) options() (NodeOptions, error) {
 			return o, fmt.Errorf("--resolv-conf=%s: name an existing file: %w", n.ResolvConf, err)
 		}
 	}
-	return o, nil
+	return o, o.Registries.Validate()
 }
 
 func resolvePath(path string) (string, error) {

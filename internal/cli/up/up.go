@@ -125,10 +125,13 @@ Exit codes:
 // Run returns the function that runs a plane of parts until ctx ends, or starts one in the background.
 func Run(parts func(*Options) standalone.Parts) func(context.Context, *Options) error {
 	return func(ctx context.Context, o *Options) error {
-		child := inheritedPipe()
-		if o.Detach && child == nil {
+		if o.Detach && os.Getenv(detachedEnv) == "" {
 			return detach(ctx, o.Streams.ErrOut)
 		}
+		if err := enterUserNamespace(o); err != nil {
+			return err
+		}
+		child := inheritedPipe()
 		if child != nil {
 			// A process in the background must not hold a file system that somebody wants to unmount.
 			if err := os.Chdir("/"); err != nil {

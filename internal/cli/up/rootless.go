@@ -1,0 +1,28 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package up
+
+import (
+	"os"
+
+	"github.com/drover-dev/drover/internal/node/rootless"
+	"github.com/drover-dev/drover/internal/standalone"
+)
+
+// enterUserNamespace restarts an unprivileged OCI cluster as root of its user namespace; see rootless.Enter.
+func enterUserNamespace(o *Options) error {
+	if o.Settings.In(o.Dir).Runtime != "oci" {
+		return nil
+	}
+	if o.Dir == "" || os.Geteuid() == 0 {
+		return rootless.Enter("")
+	}
+	if err := standalone.Prepare(standalone.Config{Dir: o.Dir, Ephemeral: o.Ephemeral}); err != nil {
+		return err
+	}
+	// The restarted process would otherwise default to root's data directory.
+	if err := os.Setenv("DROVER_DATA_DIR", string(o.Dir)); err != nil {
+		return err
+	}
+	return rootless.Enter(o.Dir.Node())
+}

@@ -40,5 +40,5 @@ func (c *Controllers) addVCCronJob(cfg config.Controllers, d volcanoDeps) error 
 }
 
 func cronJobConfig(cfg config.Controllers) cronjob.Config {
-	return cronjob.Config{Workers: cfg.CronJobWorkers, Local: time.Local, Namespaces: cfg.Namespaces}
+	return cronjob.Config{Workers: cfg.CronJobWorkers, Local: time.Local, NoObjectMetrics: cfg.NoCronJobMetrics, Namespaces: cfg.Namespaces}
 }

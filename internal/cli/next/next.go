@@ -83,10 +83,10 @@ func (o *Options) parse(args []string, from, to string, counted bool) error {
 		return &command.Error{Err: err, Code: command.ExitUsage}
 	}
 	now := o.Factory.Clock.Now()
-	if o.From, err = parseTime(from, now); err != nil {
+	if o.From, err = ParseTime(from, now); err != nil {
 		return command.Usagef("--from %q: %w", from, err)
 	}
-	if o.To, err = parseTime(to, now); err != nil {
+	if o.To, err = ParseTime(to, now); err != nil {
 		return command.Usagef("--to %q: %w", to, err)
 	}
 	if o.From.IsZero() {
@@ -109,10 +109,13 @@ func (o *Options) parse(args []string, from, to string, counted bool) error {
 	return nil
 }
 
-// parseTime reads a time of the command line; "" is the zero time.
-func parseTime(text string, now time.Time) (time.Time, error) {
+// ParseTime parses the value of --from or --to; "" is the zero time.
+func ParseTime(text string, now time.Time) (time.Time, error) {
 	if text == "" {
 		return time.Time{}, nil
+	}
+	if text == "now" {
+		return now, nil
 	}
 	if d, err := time.ParseDuration(text); err == nil {
 		return now.Add(d), nil

@@ -79,7 +79,7 @@ func TestCommands(t *testing.T) {
 		},
 		"nobody": {
 			suspend.NewCommand, nil,
-			"", "Error: which one? Give NAME or TYPE/NAME, --selector or --all\n", command.ExitUsage,
+			"", "Error: specify NAME or TYPE/NAME, --selector or --all\n", command.ExitUsage,
 			"done:false pending:false running:false stopped:true ", 0,
 		},
 	}

@@ -32,6 +32,9 @@ func (c *Controller[C, J]) roleFor(cron *cronjob.CronJob, memory *cronjob.Memory
 	case c.optedIn.Load().Has(cron.Namespace):
 		return cronjob.Observer, true
 	}
+	if backfill, _ := cronjob.ReadBackfill(cron); !backfill.Done() {
+		return cronjob.Observer, true
+	}
 	// A released CronJob gets one more write, which records Drover's last start and the release itself.
 	return cronjob.Observer, cronjob.LastScheduledByDrover(cron) || memory.Record(cron, c.kind.options).Urgency == cronjob.AtOnce
 }

@@ -33,9 +33,10 @@ type cronState[C apiObject] struct {
 	rules      *cronjob.Rules
 	rulesFrom  rulesSource
 	memory     cronjob.Memory
-	wakeAt     time.Time // of the next decision; zero if none is planned
-	writeAt    time.Time // of a delayed write; zero if none is planned
-	afterWrite bool      // decide again once the status is written
+	wakeAt     time.Time       // of the next decision; zero if none is planned
+	writeAt    time.Time       // of a delayed write; zero if none is planned
+	afterWrite bool            // decide again once the status is written
+	pruned     []cronjob.Child // taken from deleted, until the backfill has recorded them
 }
 
 // addDeleted keeps the result of a finished Job that has been deleted.
@@ -60,6 +61,7 @@ func (s *cronState[C]) commit(a *cronjob.Accounting, n int) {
 	s.stats.Store(s.stats.Load().after(a))
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.pruned = append(s.pruned, s.deleted[:n]...)
 	s.deleted = append([]cronjob.Child(nil), s.deleted[n:]...)
 }
 

@@ -54,13 +54,22 @@ func (s *cronSync[C, J]) writeIfDue(ctx context.Context) error {
 
 // write stores the status and the ledger.
 func (s *cronSync[C, J]) write(ctx context.Context, r cronjob.Record) error {
+	if err := s.store(ctx, r.Status, cronjob.LedgerAnnotation, r.Ledger); err != nil {
+		return err
+	}
+	s.state.memory = s.state.memory.Written()
+	return nil
+}
+
+// store writes a status and one annotation, which an empty value removes.
+func (s *cronSync[C, J]) store(ctx context.Context, status cronjob.Status, key, value string) error {
 	annotations := make(map[string]string, len(s.facts.Annotations)+1)
 	maps.Copy(annotations, s.facts.Annotations)
-	annotations[cronjob.LedgerAnnotation] = r.Ledger
-	if r.Ledger == "" {
-		delete(annotations, cronjob.LedgerAnnotation)
+	annotations[key] = value
+	if value == "" {
+		delete(annotations, key)
 	}
-	next := s.c.kind.withStatus(s.cron, r.Status, annotations)
+	next := s.c.kind.withStatus(s.cron, status, annotations)
 	version, err := s.c.api.StoreCronStatus(ctx, s.cron, next)
 	if err != nil {
 		if reconcile.IsGone(err) { // a conflict, or the CronJob was deleted
@@ -70,8 +79,8 @@ func (s *cronSync[C, J]) write(ctx context.Context, r cronjob.Record) error {
 	}
 	next.SetResourceVersion(version)
 	s.state.overlay.RecordWrite(next)
-	s.state.memory, s.state.decided = s.state.memory.Written(), version
-	s.c.log.Debug("Wrote status", "cronJob", s.key, "active", len(r.Status.Active), "lastScheduleTime", r.Status.LastSchedule)
+	s.cron, s.facts, s.state.decided = next, s.c.kind.facts(next), version
+	s.c.log.Debug("Wrote status", "cronJob", s.key, "active", len(status.Active), "lastScheduleTime", status.LastSchedule)
 	return nil
 }
 

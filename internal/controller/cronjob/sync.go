@@ -52,6 +52,9 @@ func (c *Controller[C, J]) sync(ctx context.Context, key string) error {
 		err = s.writeIfDue(ctx)
 		s.setAlarm()
 	}
+	if err == nil {
+		err = s.backfill(ctx)
+	}
 	switch {
 	case errors.Is(err, errOutdated):
 		c.queue.AddWithPriority(key, reconcile.Urgent, 0)

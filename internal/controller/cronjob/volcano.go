@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"sync"
 	"time"
 
@@ -78,7 +79,7 @@ func (c vcCronClient) StoreCronStatus(ctx context.Context, before, after *batch.
 		}
 		from.ResourceVersion = stored.ResourceVersion
 	}
-	if before.Annotations[cronjob.LedgerAnnotation] == after.Annotations[cronjob.LedgerAnnotation] {
+	if maps.Equal(before.Annotations, after.Annotations) {
 		return from.ResourceVersion, nil
 	}
 	to := from

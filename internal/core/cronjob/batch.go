@@ -141,6 +141,11 @@ func JobFor(c *batchv1.CronJob, s Start) *batchv1.Job {
 		return job
 	}
 	annotations[batchv1.CronJobScheduledTimestampAnnotation] = s.Due.Format(time.RFC3339)
+	if s.Backfill > 0 {
+		job = job.DeepCopy()
+		markBackfill(&job.ObjectMeta, job.Spec.TTLSecondsAfterFinished, s)
+		setScheduledTime(&job.Spec.Template.Spec, s)
+	}
 	job.CreationTimestamp = metav1.NewTime(s.Due)
 	return job
 }

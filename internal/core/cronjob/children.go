@@ -38,7 +38,11 @@ func (d *decision) tidy() {
 		slices.SortFunc(jobs, func(a, b *Child) int {
 			return cmp.Or(compareStarts(a.Started, b.Started), cmp.Compare(a.Name, b.Name))
 		})
+		backfill, _ := ReadBackfill(d.o.CronJob) // an invalid one holds nothing
 		for _, c := range jobs[:surplus] {
+			if backfill.needs(d.o.CronJob.Name, c) {
+				continue
+			}
 			if d.isUnstored(c) {
 				d.plan.AfterStore = true
 				continue

@@ -53,6 +53,8 @@ type Start struct {
 	Due time.Time
 	// RespectConcurrency marks a Job started by hand as one that concurrency policies regard.
 	RespectConcurrency bool
+	// Backfill is the ID of the backfill that the Job belongs to, or 0.
+	Backfill int
 }
 
 // manyMissed is how many missed times are worth a warning when exceeded.

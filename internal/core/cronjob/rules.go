@@ -34,6 +34,11 @@ const (
 	AnnotationConcurrency = "drover.dev/concurrency"
 	// AnnotationMaxActive is how many Jobs may be active at a time under Enqueue, from 1 on.
 	AnnotationMaxActive = "drover.dev/max-active"
+	// AnnotationDayMatch set to "both" requires the day of month and the day of week to match. By default, either is
+	// enough when both are restricted.
+	AnnotationDayMatch = "drover.dev/day-match"
+	// AnnotationNotify names the notification targets of a CronJob. It does not affect scheduling.
+	AnnotationNotify = "drover.dev/notify"
 	// AnnotationPruneTerminated set to "true" counts a Volcano CronJob's Terminated Jobs toward failedJobsHistoryLimit.
 	AnnotationPruneTerminated = "drover.dev/prune-terminated"
 	// AnnotationScheduledBy hands a batch/v1 CronJob to Drover; see IsAdopted.
@@ -48,10 +53,13 @@ const ScheduledByDrover = "drover"
 // schedulingAnnotations take effect only when Drover schedules the CronJob.
 var schedulingAnnotations = []string{
 	AnnotationDST, AnnotationCatchUp, AnnotationCatchUpLimit, AnnotationSpread, AnnotationOnEdit, AnnotationConcurrency, AnnotationMaxActive,
+	AnnotationDayMatch,
 }
 
 // known lists every drover.dev annotation that is valid on a CronJob.
-var known = slices.Concat(schedulingAnnotations, []string{AnnotationPruneTerminated, AnnotationScheduledBy, AnnotationSuspend, LedgerAnnotation})
+var known = slices.Concat(schedulingAnnotations, []string{
+	AnnotationPruneTerminated, AnnotationScheduledBy, AnnotationSuspend, AnnotationNotify, LedgerAnnotation, BackfillAnnotation,
+})
 
 // Bounds and defaults of annotations.
 const (
@@ -84,6 +92,7 @@ type Rules struct {
 	limit       int
 	futureOnly  bool
 	dst         schedule.DST
+	bothDays    bool
 
 	key          string // stands for what the due times follow from
 	annotatedKey string // key under the roles that apply AnnotationDST
@@ -117,7 +126,7 @@ func (r *Rules) ofBuiltIn(c *CronJob) *Rules {
 	plain.offset, plain.futureOnly = 0, false
 	plain.key = fingerprint(c.Spec, plain.dst)
 	if r.schedule != nil {
-		plain.schedule = r.schedule.WithDST(plain.dst)
+		plain.schedule = r.schedule.WithDST(plain.dst).WithBothDays(false)
 	}
 	for _, key := range schedulingAnnotations {
 		if _, set := c.Annotations[key]; set {
@@ -148,13 +157,16 @@ func parseRules(c *CronJob, zones schedule.Zones, local *time.Location) *Rules {
 		}
 	}
 	r.key = fingerprint(c.Spec, r.dst)
+	if r.bothDays {
+		r.key += "b"
+	}
 	r.annotatedKey = r.key
 	s, err := schedule.Parse(text, zones)
 	if err != nil {
 		r.parseErr = err
 		return r
 	}
-	r.schedule = s.In(zone).WithDST(r.dst)
+	r.schedule = s.In(zone).WithDST(r.dst).WithBothDays(r.bothDays)
 	if r.queues() && r.isSubMinute() {
 		// Jobs are named by the minute: a queue could not start them all.
 		r.badNotes = append(r.badNotes, fmt.Errorf("annotations %s and %s are ignored: the schedule %q is due more than once a minute, "+
@@ -228,6 +240,7 @@ func (r *Rules) annotations(c *CronJob) []error {
 		"none":   func() { r.catchUp = CatchUpNone },
 		"all":    func() { r.catchUp = CatchUpAll },
 	}, "latest, none or all")
+	n.oneOf(AnnotationDayMatch, map[string]func(){"both": func() { r.bothDays = true }, "upstream": func() {}}, "both or upstream")
 	n.oneOf(AnnotationOnEdit, map[string]func(){
 		"future-only": func() { r.futureOnly = true },
 		"upstream":    func() {},
@@ -266,6 +279,9 @@ func (r *Rules) annotations(c *CronJob) []error {
 		}
 	}
 	n.checkSwitches(c)
+	if _, err := ReadBackfill(c); err != nil {
+		n.errs = append(n.errs, err)
+	}
 	for _, problem := range suggest.Annotations(n.of, "CronJobs", known) {
 		n.errs = append(n.errs, errors.New(problem+"; those of its Jobs belong in spec.jobTemplate.metadata.annotations"))
 	}

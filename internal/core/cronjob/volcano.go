@@ -86,7 +86,7 @@ func VolcanoJobFor(c *batch.CronJob, s Start) *batch.Job {
 	} else {
 		annotations[batch.ScheduledKey] = s.Due.Format(time.RFC3339)
 	}
-	return &batch.Job{
+	job := &batch.Job{
 		TypeMeta: metav1.TypeMeta{APIVersion: batch.GroupVersion.String(), Kind: "Job"},
 		ObjectMeta: metav1.ObjectMeta{
 			Name: s.Name, Namespace: c.Namespace, Labels: template.Labels, Annotations: annotations,
@@ -94,6 +94,14 @@ func VolcanoJobFor(c *batch.CronJob, s Start) *batch.Job {
 		},
 		Spec: template.Spec,
 	}
+	if s.Backfill > 0 {
+		job = job.DeepCopy()
+		markBackfill(&job.ObjectMeta, job.Spec.TTLSecondsAfterFinished, s)
+		for i := range job.Spec.Tasks {
+			setScheduledTime(&job.Spec.Tasks[i].Template.Spec, s)
+		}
+	}
+	return job
 }
 
 // ToVolcano returns the status in the terms of Volcano. It shares memory with s.

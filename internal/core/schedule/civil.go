@@ -96,7 +96,7 @@ func (s *Schedule) wantedDays(d date) uint64 {
 	week |= week<<7 | week<<14 | week<<21 | week<<28
 	byWeekday, byDay := week<<1, s.dom
 	wanted := byWeekday | byDay
-	if s.anyDOM || s.anyDOW {
+	if s.needsBothDays() {
 		wanted = byWeekday & byDay
 	}
 	return wanted & (1<<uint(daysIn(d.year, time.Month(d.month))+1) - 1) &^ 1

@@ -104,9 +104,12 @@ func (s *Schedule) daysInWords() string {
 	byDay := "on " + counted("day", values(s.dom)) + " of the month"
 	byWeekday := "on " + runs(values(s.dow), func(v int) string { return time.Weekday(v).String() })
 	switch {
-	case s.anyDOM || s.anyDOW:
+	case s.needsBothDays():
 		if s.dow == fullDOW {
 			return " " + byDay
+		}
+		if s.dom != fullDOM {
+			return " " + byDay + " but only " + byWeekday
 		}
 		return " " + byWeekday
 	case s.dom == 0:

@@ -125,7 +125,7 @@ func (l *lint) steps(fields []string) {
 }
 
 func (l *lint) dayOrDay(s *Schedule, fields []string) {
-	if s.anyDOM || s.anyDOW {
+	if s.needsBothDays() {
 		return
 	}
 	text := "Both day fields are restricted, and a day that fits either of them is due: " + strings.TrimSpace(s.daysInWords()) + "."
@@ -139,7 +139,7 @@ func (l *lint) dayOrDay(s *Schedule, fields []string) {
 }
 
 func (l *lint) shortMonths(s *Schedule) {
-	if s.dom == fullDOM || !s.anyDOM && !s.anyDOW && s.dow != 0 {
+	if s.dom == fullDOM || !s.needsBothDays() && s.dow != 0 {
 		return // other days make up for it
 	}
 	first := bits.TrailingZeros64(s.dom)

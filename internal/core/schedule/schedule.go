@@ -13,6 +13,7 @@ type Schedule struct {
 	minute, hour, month uint64 // bit n: the value n is wanted
 	dom, dow            uint64
 	anyDOM, anyDOW      bool // the star mark, which joins the two day fields with "and" instead of "or"
+	bothDays            bool // "and" even without a star mark
 
 	every time.Duration // whole seconds; not 0: "@every", and nothing above counts
 
@@ -86,6 +87,15 @@ func (s *Schedule) WithDST(d DST) *Schedule {
 	return &c
 }
 
+// WithBothDays returns a schedule in which, if both is true, the day of month and the day of week must always both match.
+func (s *Schedule) WithBothDays(both bool) *Schedule {
+	c := *s
+	c.bothDays = both
+	return &c
+}
+
+func (s *Schedule) needsBothDays() bool { return s.anyDOM || s.anyDOW || s.bothDays }
+
 // String returns the expression without the prefix that names a zone.
 func (s *Schedule) String() string { return s.expr }
 
@@ -150,7 +160,7 @@ func (s *Schedule) continuous() bool {
 func (s *Schedule) everyHour() bool { return s.hour == fullHours }
 
 func (s *Schedule) everyDay() bool {
-	if s.anyDOM || s.anyDOW {
+	if s.needsBothDays() {
 		return s.dom == fullDOM && s.dow == fullDOW
 	}
 	return s.dom == fullDOM || s.dow == fullDOW
@@ -159,7 +169,7 @@ func (s *Schedule) everyDay() bool {
 // dayMatches reports whether a day of the month that falls on that weekday (0: Sunday) is wanted.
 func (s *Schedule) dayMatches(day, weekday int) bool {
 	dom, dow := s.dom>>day&1 != 0, s.dow>>weekday&1 != 0
-	if s.anyDOM || s.anyDOW {
+	if s.needsBothDays() {
 		return dom && dow
 	}
 	return dom || dow

@@ -77,6 +77,9 @@ func cronJobText(o cronjob.Observed, warnings []corev1.Event) string {
 	default:
 		line("next", "%s (in %s)", at(next), duration.HumanDuration(next.Sub(o.Now)))
 	}
+	if backfill, err := cronjob.ReadBackfill(c); err == nil && backfill.ID > 0 {
+		line("backfill", "%s", backfill.Progress())
+	}
 	for _, err := range o.Rules.Problems() {
 		line("warning", "%v", err)
 	}

@@ -196,6 +196,9 @@ func (c *Cluster) auditStart(j *batchv1.Job) {
 		c.violate("%s was started again for %v, after %s", j.Name, due, first)
 	}
 	c.cron.started[tick] = j.Name
+	if j.Labels["drover.dev/backfill"] != "" {
+		return // independent of the order of regular runs
+	}
 	if newest := c.cron.newest[ref.UID]; !due.After(newest) {
 		c.violate("%s was started for %v after %v", j.Name, due, newest)
 	}

@@ -19,6 +19,7 @@ import (
 
 	"github.com/drover-dev/drover/internal/cli/again"
 	"github.com/drover-dev/drover/internal/cli/apply"
+	"github.com/drover-dev/drover/internal/cli/backfill"
 	"github.com/drover-dev/drover/internal/cli/cancel"
 	"github.com/drover-dev/drover/internal/cli/command"
 	"github.com/drover-dev/drover/internal/cli/cron"
@@ -26,10 +27,12 @@ import (
 	"github.com/drover-dev/drover/internal/cli/explain"
 	"github.com/drover-dev/drover/internal/cli/handover"
 	"github.com/drover-dev/drover/internal/cli/history"
+	"github.com/drover-dev/drover/internal/cli/importcmd"
 	"github.com/drover-dev/drover/internal/cli/kubectl"
 	"github.com/drover-dev/drover/internal/cli/logs"
 	"github.com/drover-dev/drover/internal/cli/ls"
 	"github.com/drover-dev/drover/internal/cli/next"
+	"github.com/drover-dev/drover/internal/cli/plan"
 	"github.com/drover-dev/drover/internal/cli/release"
 	"github.com/drover-dev/drover/internal/cli/run"
 	_ "github.com/drover-dev/drover/internal/cli/startup" // makes the process start quickly
@@ -202,6 +205,9 @@ func NewRoot(f *command.Factory, deps Deps) *cobra.Command {
 		trigger.NewCommand(f, trigger.Run),
 		handover.NewAdoptCommand(f, handover.Run),
 		handover.NewReleaseCommand(f, handover.Run),
+		backfill.NewCommand(f, backfill.Run),
+		plan.NewCommand(f, plan.Run),
+		importcmd.NewCommand(f, importcmd.Run),
 		cron.NewCommand(f, cron.RunLint),
 	)
 	group(other, "Other:", kubectl.NewCommand(f, kubectl.Run), newVersion(f))

@@ -53,6 +53,11 @@ func (n *nodeFlags) options() (NodeOptions, error) {
 			return o, fmt.Errorf("--hide-path=%s: name a path below /, or use --runtime=oci to hide the whole machine", path)
 		}
 	}
+	for i, path := range o.Registries.CAFiles {
+		if resolved, err := resolvePath(path); err == nil && path != "" { // Validate reports a missing file
+			o.Registries.CAFiles[i] = resolved
+		}
+	}
 	if o.ResolvConf != "" {
 		if o.ResolvConf, err = resolvePath(o.ResolvConf); err != nil {
 			return o, fmt.Errorf("--resolv-conf=%s: name an existing file: %w", n.ResolvConf, err)

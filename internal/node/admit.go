@@ -5,7 +5,6 @@ package node
 import (
 	"context"
 	"fmt"
-	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -19,18 +18,16 @@ import (
 // lookAgain is how long the node may wait, and everything with it, for its own object.
 const lookAgain = 2 * time.Second
 
-// refuseLocked says why the node cannot take a pod on, in kubelet's words; nil when it can. The scheduler sees to it that pods fit, so
-// this is for pods that somebody has bound here by hand. A pod that was started before is never refused.
-func (n *Node) refuseLocked(ctx context.Context, pod *corev1.Pod) *podlife.Stop {
-	if pod.Status.StartTime != nil || pod.DeletionTimestamp != nil {
-		return nil
-	}
-	refuse := func(reason, message string) *podlife.Stop {
-		n.events.pod(pod, corev1.EventTypeWarning, reason, message)
-		return &podlife.Stop{Reason: reason, Message: "Pod was rejected: " + message, Rejected: true}
-	}
+// reject emits an event and returns the decision that fails a pod without starting it.
+func (n *Node) reject(pod *corev1.Pod, reason, message string) *podlife.Stop {
+	n.events.pod(pod, corev1.EventTypeWarning, reason, message)
+	return &podlife.Stop{Reason: reason, Message: "Pod was rejected: " + message, Rejected: true}
+}
+
+// admitLocked returns nil if a new pod fits the node, and otherwise the kubelet's rejection. It matters for pods that bypass the scheduler.
+func (n *Node) admitLocked(ctx context.Context, pod *corev1.Pod) *podlife.Stop {
 	if os := pod.Spec.OS; os != nil && os.Name != corev1.Linux {
-		return refuse("PodOSNotSupported", "Failed to admit pod as the OS field doesn't match node OS")
+		return n.reject(pod, "PodOSNotSupported", "Failed to admit pod as the OS field doesn't match node OS")
 	}
 	if n.node != nil && !matches(pod, n.node) {
 		// The scheduler may know of a label that is new.
@@ -40,37 +37,20 @@ func (n *Node) refuseLocked(ctx context.Context, pod *corev1.Pod) *podlife.Stop 
 			n.node = node
 		}
 		if !matches(pod, n.node) {
-			return refuse("NodeAffinity", "Predicate NodeAffinity failed: node(s) didn't match Pod's node affinity/selector")
+			return n.reject(pod, "NodeAffinity", "Predicate NodeAffinity failed: node(s) didn't match Pod's node affinity/selector")
 		}
 	}
 	used, count := n.usedLocked()
 	if count >= n.cfg.MaxPods {
-		return refuse("OutOfpods", fmt.Sprintf("Node didn't have enough resource: pods, requested: 1, used: %d, capacity: %d", count, n.cfg.MaxPods))
+		return n.reject(pod, "OutOfpods", fmt.Sprintf("Node didn't have enough resource: pods, requested: 1, used: %d, capacity: %d", count, n.cfg.MaxPods))
 	}
 	wanted, total := demandOf(pod), demand(n.allocatable)
 	for i, name := range demandNames {
 		if want := wanted[i]; want > 0 && want > total[i]-used[i] {
-			return refuse("OutOf"+string(name), fmt.Sprintf("Node didn't have enough resource: %s, requested: %d, used: %d, capacity: %d", name, want, used[i], total[i]))
+			return n.reject(pod, "OutOf"+string(name), fmt.Sprintf("Node didn't have enough resource: %s, requested: %d, used: %d, capacity: %d", name, want, used[i], total[i]))
 		}
-	}
-	if fields := ignored(&pod.Spec); len(fields) > 0 {
-		n.events.pod(pod, corev1.EventTypeWarning, "NotSupported", "Pods are processes of the machine here, without "+strings.Join(fields, ", "))
 	}
 	return nil
-}
-
-// ignored returns the fields of a pod that ask for something which it does not get, and may well run without.
-func ignored(spec *corev1.PodSpec) (fields []string) {
-	add := func(field string, set bool) {
-		if set {
-			fields = append(fields, field)
-		}
-	}
-	add("spec.shareProcessNamespace", isTrue(spec.ShareProcessNamespace))
-	add("spec.hostUsers: false", spec.HostUsers != nil && !*spec.HostUsers)
-	add("spec.runtimeClassName", spec.RuntimeClassName != nil)
-	add("spec.securityContext.sysctls", spec.SecurityContext != nil && len(spec.SecurityContext.Sysctls) > 0)
-	return fields
 }
 
 // matches reports whether a node has the labels that a pod asks for.

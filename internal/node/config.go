@@ -9,7 +9,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"runtime"
+	goruntime "runtime"
 	"strings"
 	"time"
 
@@ -17,8 +17,11 @@ import (
 	"k8s.io/utils/clock"
 
 	"github.com/drover-dev/drover/internal/node/image"
+	"github.com/drover-dev/drover/internal/node/image/store"
 	"github.com/drover-dev/drover/internal/node/machine"
+	"github.com/drover-dev/drover/internal/node/network"
 	"github.com/drover-dev/drover/internal/node/podlife"
+	"github.com/drover-dev/drover/internal/node/runtime"
 )
 
 // Config says what the node is called, where it keeps things and how it behaves. The zero value of a field means its default.
@@ -34,12 +37,22 @@ type Config struct {
 	// FilesDir is where the small files lie that pods are shown: ConfigMaps, Secrets, tokens, /etc/hosts. On a tmpfs they are
 	// quick to make, and never reach a disk. Nothing in it has to outlive the last container that runs. Default: <Dir>/pods.
 	FilesDir string
-	// IPs are the addresses that the node and, as pods share its network, its pods report. Default: 127.0.0.1.
+	// IPs are the addresses of the node, and of the pods on the host's network. Default: 127.0.0.1.
 	IPs []string
 	// Bind is the address of the node's own API, for logs and exec. Default: 127.0.0.1:0, a free port.
 	Bind string
 	// APIClients are the common names of client certificates that may use the node's API. Required.
 	APIClients []string
+
+	// Runtime is the runtime of pods without a runtimeClassName. Default: runtime.Host.
+	Runtime string
+	// ImageStore and Network are required for pods in the OCI runtime. The caller runs them.
+	ImageStore *store.Store
+	Network    *network.Network
+	// ResolvConf is the file whose search domains and options pods on the pod network inherit. Default: none.
+	ResolvConf string
+	// APIServiceIP is the cluster IP of the Service default/kubernetes, through which pods on the pod network reach the API server.
+	APIServiceIP string
 
 	// MaxPods is how many pods may be here at once. Default: 500.
 	MaxPods int
@@ -70,7 +83,7 @@ type Config struct {
 	StatusDelay time.Duration
 	// BackOff is between restarts of a container. Default: 10 s, doubled up to 5 min.
 	BackOff podlife.BackOff
-	// ImageBackOff is between looks at an image that is not in the table. Default: 10 s, doubled up to 5 min.
+	// ImageBackOff is the delay between attempts to pull an image. Default: 10 s, doubled up to 5 min.
 	ImageBackOff podlife.BackOff
 	// RetryBackOff is between attempts at what failed for other reasons: volumes, environments, starts. Default: 500 ms, doubled
 	// up to 10 s.
@@ -111,11 +124,12 @@ func (c Config) withDefaults() (Config, error) {
 		c.IPs = []string{"127.0.0.1"}
 	}
 	orDefault(&c.FilesDir, filepath.Join(c.Dir, "pods"))
+	orDefault(&c.Runtime, runtime.Host)
 	orDefault(&c.Bind, "127.0.0.1:0")
 	orDefault(&c.MaxPods, 500)
 	orDefault(&c.ClusterDomain, "cluster.local")
 	orDefault(&c.KubernetesVersion, "v1.37.2")
-	orDefault(&c.StartConcurrency, max(4, 2*runtime.NumCPU()))
+	orDefault(&c.StartConcurrency, max(4, 2*goruntime.NumCPU()))
 	orDefault(&c.RoutineAfter, time.Second)
 	orDefault(&c.StatusDelay, 100*time.Millisecond)
 	orDefault(&c.BackOff, podlife.BackOff{Base: 10 * time.Second, Max: 5 * time.Minute})
@@ -185,6 +199,9 @@ func (c Config) Validate() error {
 		if _, _, err := net.SplitHostPort(c.APIServer); err != nil {
 			bad("API server: %w", err)
 		}
+	}
+	if c.Runtime != "" && c.Runtime != runtime.Host && c.Runtime != runtime.OCI {
+		bad("runtime %q: must be %q or %q", c.Runtime, runtime.Host, runtime.OCI)
 	}
 	if len(c.APIClients) == 0 {
 		bad("nobody may use the node's API: API clients are missing")

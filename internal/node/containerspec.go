@@ -3,6 +3,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,11 +38,14 @@ func Places() []string { return []string{accountPath, strings.TrimPrefix(account
 
 // containerSpec says what the runtime has to start for one attempt of a container. An error is trouble with the container's
 // configuration, in kubelet's words.
-func (n *Node) containerSpec(ctx context.Context, pod *corev1.Pod, c *corev1.Container, img image.Image, volumes *volume.Set, id identity) (runtime.Spec, error) {
+func (w *worker) containerSpec(ctx context.Context, pod *corev1.Pod, c *corev1.Container, img containerImage, volumes *volume.Set, id identity) (runtime.Spec, error) {
+	n, box := w.n, w.sandbox.Load()
+	features := box.rt.Features()
 	spec := runtime.Spec{
 		ID:          containerID(pod.UID, c.Name, id.attempt),
 		Labels:      id.labels(),
-		Dir:         c.WorkingDir,
+		Dir:         cmp.Or(c.WorkingDir, img.WorkingDir),
+		OOMScoreAdj: oomScore(pod, c, n.machine.MemoryBytes),
 		Root:        img.Root,
 		HostPID:     pod.Spec.HostPID,
 		HostIPC:     pod.Spec.HostIPC,
@@ -53,10 +57,21 @@ func (n *Node) containerSpec(ctx context.Context, pod *corev1.Pod, c *corev1.Con
 		Stdin:       c.Stdin,
 		TTY:         c.TTY,
 	}
-	if spec.Dir == "" {
-		spec.Dir = img.WorkingDir
+	if features.PIDs.Available { // otherwise the node's limitations annotation reports it, instead of an event on every pod
+		spec.Limits.PIDs = max(0, n.cfg.PIDLimit)
 	}
-	if err := n.setUser(&spec, pod, c, img); err != nil {
+	setPrivileges(&spec, c.SecurityContext)
+	home, err := w.setUser(&spec, pod, c, img)
+	if err != nil {
+		return spec, err
+	}
+	if features.UserNamespace {
+		spec.Groups = nil // only one group is mapped, and volumes belong to this user
+	}
+	if pulled := img.pulled; pulled != nil {
+		spec.Layers, spec.ImageLock, spec.Labels[labelStopSignal] = pulled.Layers, pulled.Lock, pulled.Config.StopSignal
+		spec.Sandbox, spec.Seccomp = sandboxSpec(pod, box.NetNS), n.seccompProfile(pod, c)
+	} else if spec.Hide, err = n.hiddenPaths(ctx, pod); err != nil {
 		return spec, err
 	}
 	host, domain := hostfiles.Name(pod, n.cfg.ClusterDomain)
@@ -67,15 +82,15 @@ func (n *Node) containerSpec(ctx context.Context, pod *corev1.Pod, c *corev1.Con
 	}
 	vars, err := env.Build(ctx, env.Input{
 		Container:  c,
-		Values:     n.values(pod),
-		Base:       baseEnv(img, host),
-		Service:    n.serviceEnvOf(pod),
+		Values:     w.values(pod),
+		Base:       baseEnv(img.Image, host),
+		Service:    w.serviceEnvOf(pod),
 		VolumeFile: volumes.File,
 	}, n.objects)
 	if err != nil {
 		return spec, err
 	}
-	vars.Default("HOME", n.accounts.home(&spec))
+	vars.Default("HOME", home)
 	if c.TTY {
 		vars.Default("TERM", "xterm")
 	}
@@ -89,11 +104,11 @@ func (n *Node) containerSpec(ctx context.Context, pod *corev1.Pod, c *corev1.Con
 	if err != nil {
 		return spec, err
 	}
-	if n.features.Isolation != runtime.Full {
+	if features.Isolation != runtime.Full {
 		// The API server gives every pod this one. Nobody who writes a pod asks for it, so it is no reason to refuse the pod.
 		mounts = slices.DeleteFunc(mounts, func(m volume.Mount) bool { return m.Target == accountPath })
 	}
-	own, err := n.ownMounts(pod, c, img, mounts, id)
+	own, err := w.ownMounts(pod, c, img.Image, mounts, id)
 	if err != nil {
 		return spec, err
 	}
@@ -125,7 +140,11 @@ func serviceEnv(apiServer string) map[string]string {
 }
 
 // serviceEnvOf returns the variables about the API server and, unless the pod wants none, about the Services of its namespace.
-func (n *Node) serviceEnvOf(pod *corev1.Pod) map[string]string {
+func (w *worker) serviceEnvOf(pod *corev1.Pod) map[string]string {
+	n := w.n
+	if w.ownNetwork {
+		return n.services.clusterEnv(pod)
+	}
 	if e := pod.Spec.EnableServiceLinks; e != nil && !*e {
 		return n.serviceEnv
 	}
@@ -138,8 +157,9 @@ func (n *Node) serviceEnvOf(pod *corev1.Pod) map[string]string {
 // a volume covers is left to the volume.
 //
 // Where containers have no view of their own of the file system there are none: the pod did not ask for them.
-func (n *Node) ownMounts(pod *corev1.Pod, c *corev1.Container, img image.Image, have []volume.Mount, id identity) ([]volume.Mount, error) {
-	if n.features.Isolation != runtime.Full {
+func (w *worker) ownMounts(pod *corev1.Pod, c *corev1.Container, img image.Image, have []volume.Mount, id identity) ([]volume.Mount, error) {
+	n := w.n
+	if w.sandbox.Load().rt.Features().Isolation != runtime.Full {
 		return nil, nil
 	}
 	dir := n.volumes.PodDir(pod.UID)
@@ -152,7 +172,7 @@ func (n *Node) ownMounts(pod *corev1.Pod, c *corev1.Container, img image.Image, 
 	}
 	add(filepath.Join(dir, hostsFile), "/etc/hosts", false)
 	add(filepath.Join(dir, hostnameFile), "/etc/hostname", false)
-	if resolv := filepath.Join(dir, resolvFile); wantsResolv(pod) {
+	if resolv := filepath.Join(dir, resolvFile); w.hasResolvConf(pod) {
 		add(resolv, "/etc/resolv.conf", false)
 	}
 	if img.Shell != "" && img.Root == "" {
@@ -174,10 +194,6 @@ func (n *Node) ownMounts(pod *corev1.Pod, c *corev1.Container, img image.Image, 
 	return mounts, nil
 }
 
-func wantsResolv(pod *corev1.Pod) bool {
-	return pod.Spec.DNSPolicy == corev1.DNSNone || pod.Spec.DNSConfig != nil
-}
-
 // touch makes an empty file that a container with any user may write to, and the directory above it.
 func touch(path string, mode os.FileMode) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
@@ -190,65 +206,9 @@ func touch(path string, mode os.FileMode) error {
 	return errors.Join(f.Chmod(mode), f.Close())
 }
 
-// setUser sets who the container's processes are and what they may do.
-func (n *Node) setUser(spec *runtime.Spec, pod *corev1.Pod, c *corev1.Container, img image.Image) error {
-	spec.UID, spec.GID = img.UID, img.GID
-	spec.OOMScoreAdj = oomScore(pod, c, n.machine.MemoryBytes)
-	nonRoot := false
-	if sc := pod.Spec.SecurityContext; sc != nil {
-		override(&spec.UID, sc.RunAsUser)
-		override(&spec.GID, sc.RunAsGroup)
-		if n.features.Isolation != runtime.Full || !n.features.UserNamespace { // otherwise there is one group, and volumes belong to this user
-			spec.Groups = append(spec.Groups, sc.SupplementalGroups...)
-			if sc.FSGroup != nil {
-				spec.Groups = append(spec.Groups, *sc.FSGroup)
-			}
-		}
-		nonRoot = isTrue(sc.RunAsNonRoot)
-	}
-	if sc := c.SecurityContext; sc != nil {
-		override(&spec.UID, sc.RunAsUser)
-		override(&spec.GID, sc.RunAsGroup)
-		if sc.RunAsNonRoot != nil {
-			nonRoot = *sc.RunAsNonRoot
-		}
-		spec.ReadOnlyRoot = isTrue(sc.ReadOnlyRootFilesystem)
-		spec.NoNewPrivs = sc.AllowPrivilegeEscalation != nil && !*sc.AllowPrivilegeEscalation
-		if sc.Capabilities != nil {
-			for _, name := range sc.Capabilities.Drop {
-				spec.DropCapabilities = append(spec.DropCapabilities, string(name))
-			}
-			for _, name := range sc.Capabilities.Add {
-				spec.AddCapabilities = append(spec.AddCapabilities, string(name))
-			}
-		}
-		if isTrue(sc.Privileged) {
-			spec.Privileged, spec.DropCapabilities, spec.AddCapabilities = true, nil, []string{"ALL"}
-		}
-	}
-	if spec.UID != nil && spec.GID == nil {
-		spec.GID = n.accounts.primaryGroup(*spec.UID, spec.Root)
-	}
-	if nonRoot {
-		switch {
-		case spec.UID != nil && *spec.UID == 0:
-			return fmt.Errorf("container's runAsUser breaks non-root policy (pod: %q, container: %s)", podLabel(pod), c.Name)
-		case spec.UID == nil && os.Geteuid() == 0:
-			return fmt.Errorf("container has runAsNonRoot and image will run as root (pod: %q, container: %s)", podLabel(pod), c.Name)
-		}
-	}
-	return nil
-}
-
 // podLabel names a pod as kubelet does in such texts.
 func podLabel(pod *corev1.Pod) string {
 	return fmt.Sprintf("%s_%s(%s)", pod.Name, pod.Namespace, pod.UID)
-}
-
-func override(field **int64, value *int64) {
-	if value != nil {
-		*field = value
-	}
 }
 
 func isTrue(b *bool) bool { return b != nil && *b }

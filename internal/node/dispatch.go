@@ -100,15 +100,21 @@ func (n *Node) lost(ctx context.Context, obj any) {
 
 // takeOnLocked makes a worker for a pod and lets it run.
 func (n *Node) takeOnLocked(ctx context.Context, pod *corev1.Pod) {
-	w := n.newWorker(pod)
 	found := n.found[pod.UID]
 	delete(n.found, pod.UID)
+	runtimeName, knownClass, err := n.runtimeOf(ctx, pod, found)
+	w := n.newWorker(pod, runtimeName)
 	n.recoverContainers(w, found)
-	if host, domain := hostfiles.Name(pod, n.cfg.ClusterDomain); domain != "" && n.features.Isolation == runtime.Full {
+	if host, domain := hostfiles.Name(pod, n.cfg.ClusterDomain); domain != "" && !w.ownNetwork && n.features.Isolation == runtime.Full {
 		n.neighbours.join(pod.UID, host, domain, len(found) > 0)
 	}
-	if len(w.containers) == 0 {
-		w.stop = n.refuseLocked(ctx, pod)
+	switch {
+	case err != nil: // guessing could run an image's pod on the host's files
+		w.stop = n.reject(pod, "UnexpectedAdmissionError", err.Error())
+	case len(w.containers) == 0 && pod.Status.StartTime == nil && pod.DeletionTimestamp == nil:
+		if w.stop = n.admitLocked(ctx, pod); w.stop == nil {
+			n.reportIgnoredFields(pod, runtimeName, knownClass)
+		}
 	}
 	n.workers[pod.UID] = w
 	n.tasks.Go(func() {

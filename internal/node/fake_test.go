@@ -301,7 +301,8 @@ func numberVersions(client *fake.Clientset) {
 // start starts a node on what is there; stop ends it and leaves everything as it is.
 func (w *world) start() {
 	w.t.Helper()
-	n, err := New(w.cfg, w.client, w.rt, nil)
+	runtimes := runtime.NewMux(w.rt, func() (runtime.Runtime, error) { return nil, errors.New("crun is not installed") })
+	n, err := New(w.cfg, w.client, runtimes, nil)
 	if err != nil {
 		w.t.Fatal(err)
 	}

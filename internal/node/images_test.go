@@ -157,9 +157,9 @@ func TestACommandThatDoesNotExist(t *testing.T) {
 		got := w.pod("p")
 		check(t, "phase", corev1.PodFailed, got.Status.Phase)
 		check(t, "container", "StartError 128", state(got, "c"))
-		check(t, "events", []string{`Failed: Error: exec: "nocommand": executable file not found in $PATH: images are not pulled on this node, a container's command is a program of this machine`}, w.events("p"))
+		check(t, "events", []string{`Failed: Error: exec: "nocommand": executable file not found in $PATH: the host runtime runs this machine's programs; install the program, or use drover up --runtime=oci to run the image`}, w.events("p"))
 		w.create(newPod("path", never, "c: /no/nocommand"))
 		w.pass(time.Second)
-		check(t, "events", []string{`Failed: Error: exec: "/no/nocommand": no such file or directory: images are not pulled on this node, a container's command is a program of this machine`}, w.events("path"))
+		check(t, "events", []string{`Failed: Error: exec: "/no/nocommand": no such file or directory: the host runtime runs this machine's programs; install the program, or use drover up --runtime=oci to run the image`}, w.events("path"))
 	})
 }

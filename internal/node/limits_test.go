@@ -10,7 +10,6 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 
 	"github.com/drover-dev/drover/internal/node/runtime"
-	"github.com/drover-dev/drover/internal/node/runtime/host"
 )
 
 func limits(pairs ...string) corev1.ResourceRequirements {
@@ -42,36 +41,38 @@ func TestLimitsOfThePodBoundItsContainers(t *testing.T) {
 }
 
 func TestWhatAContainerWritesToItsRootCounts(t *testing.T) {
-	r := newRealNode(t, host.Auto)
-	if !r.isolated() {
-		t.Skip("containers write to the files of the machine itself where it cannot isolate them, and nobody can tell whose they are")
-	}
-	small := script(newPod("small", never, "c: x"), "echo written; exec sleep 600")
-	big := script(newPod("big", never, "c: x"), "dd if=/dev/zero of=/var/tmp/big bs=1M count=4 2>/dev/null; echo written; exec sleep 600")
-	for _, pod := range []*corev1.Pod{small, big} {
-		pod.Spec.Containers[0].Resources = limits("ephemeral-storage", "1Mi")
-		r.create(pod)
-		r.await(pod.Name, "written", func(p *corev1.Pod) bool {
-			return p.Status.Phase == corev1.PodRunning && r.log(p.Name, "c") == "written\n"
-		})
-	}
-	r.node.checkStorage(context.Background())
-	got := r.awaitPhase("big", corev1.PodFailed).Status
-	check(t, "reason", "Evicted", got.Reason)
-	check(t, "message", "Pod ephemeral local storage usage exceeds the total limit of containers 1Mi. ", got.Message)
-	check(t, "the other pod", corev1.PodRunning, r.await("small", "there", func(*corev1.Pod) bool { return true }).Status.Phase)
+	eachRuntime(t, func(t *testing.T, r *realNode) {
+		if !r.isolated() {
+			t.Skip("containers write to the files of the machine itself where it cannot isolate them, and nobody can tell whose they are")
+		}
+		small := script(newPod("small", never, "c: x"), "echo written; exec sleep 600")
+		big := script(newPod("big", never, "c: x"), "dd if=/dev/zero of=/var/tmp/big bs=1M count=4 2>/dev/null; echo written; exec sleep 600")
+		for _, pod := range []*corev1.Pod{small, big} {
+			pod.Spec.Containers[0].Resources = limits("ephemeral-storage", "1Mi")
+			r.create(pod)
+			r.await(pod.Name, "written", func(p *corev1.Pod) bool {
+				return p.Status.Phase == corev1.PodRunning && r.log(p.Name, "c") == "written\n"
+			})
+		}
+		r.node.checkStorage(context.Background())
+		got := r.awaitPhase("big", corev1.PodFailed).Status
+		check(t, "reason", "Evicted", got.Reason)
+		check(t, "message", "Pod ephemeral local storage usage exceeds the total limit of containers 1Mi. ", got.Message)
+		check(t, "the other pod", corev1.PodRunning, r.await("small", "there", func(*corev1.Pod) bool { return true }).Status.Phase)
+	})
 }
 
 func TestAMemoryVolumeIsNoBiggerThanItsPod(t *testing.T) {
-	r := newRealNode(t, host.Auto)
-	if !r.isolated() || r.memory == "" {
-		t.Skip("volumes in memory need the rights of root")
-	}
-	pod := script(newPod("p", never, "c: x"), "df -k /m | tail -n 1 | awk '{print $2}'")
-	pod.Spec.Containers[0].Resources = limits("memory", "32Mi")
-	pod.Spec.Volumes = []corev1.Volume{{Name: "m", VolumeSource: corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{Medium: corev1.StorageMediumMemory}}}}
-	pod.Spec.Containers[0].VolumeMounts = []corev1.VolumeMount{{Name: "m", MountPath: "/m"}}
-	r.create(pod)
-	r.awaitPhase("p", corev1.PodSucceeded)
-	check(t, "KiB", "32768\n", r.log("p", "c"))
+	eachRuntime(t, func(t *testing.T, r *realNode) {
+		if !r.isolated() || r.memory == "" {
+			t.Skip("volumes in memory need the rights of root")
+		}
+		pod := script(newPod("p", never, "c: x"), "df -k /m | tail -n 1 | awk '{print $2}'")
+		pod.Spec.Containers[0].Resources = limits("memory", "32Mi")
+		pod.Spec.Volumes = []corev1.Volume{{Name: "m", VolumeSource: corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{Medium: corev1.StorageMediumMemory}}}}
+		pod.Spec.Containers[0].VolumeMounts = []corev1.VolumeMount{{Name: "m", MountPath: "/m"}}
+		r.create(pod)
+		r.awaitPhase("p", corev1.PodSucceeded)
+		check(t, "KiB", "32768\n", r.log("p", "c"))
+	})
 }

@@ -16,16 +16,17 @@ import (
 
 // Labels under which the runtime keeps what the node must know of a container that it finds again.
 const (
-	labelUID       = "drover.dev/pod-uid"
-	labelNamespace = "drover.dev/pod-namespace"
-	labelName      = "drover.dev/pod-name"
-	labelContainer = "drover.dev/container"
-	labelAttempt   = "drover.dev/attempt"
-	labelEpoch     = "drover.dev/epoch"
-	labelBackOff   = "drover.dev/back-off"
-	labelGrace     = "drover.dev/grace-seconds" // for a pod whose object is gone
-	labelImage     = "drover.dev/image"
-	labelImageName = "drover.dev/image-name"
+	labelUID        = "drover.dev/pod-uid"
+	labelNamespace  = "drover.dev/pod-namespace"
+	labelName       = "drover.dev/pod-name"
+	labelContainer  = "drover.dev/container"
+	labelAttempt    = "drover.dev/attempt"
+	labelEpoch      = "drover.dev/epoch"
+	labelBackOff    = "drover.dev/back-off"
+	labelGrace      = "drover.dev/grace-seconds" // for a pod whose object is gone
+	labelImage      = "drover.dev/image"
+	labelImageName  = "drover.dev/image-name"
+	labelStopSignal = "drover.dev/stop-signal" // of the image
 )
 
 // idPrefix goes before the runtime's ID in the status of a container.
@@ -60,7 +61,7 @@ type identity struct {
 	epoch     int32
 	backOff   time.Duration
 	grace     time.Duration
-	image     string // what stands in for the image
+	image     string // the imageID
 	imageName string // what the pod calls it
 }
 

@@ -21,6 +21,7 @@ import (
 	apiruntime "k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/watch"
+	coreinformers "k8s.io/client-go/informers/core/v1"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/kubernetes/scheme"
 	typedcorev1 "k8s.io/client-go/kubernetes/typed/core/v1"
@@ -42,14 +43,14 @@ import (
 type Node struct {
 	cfg    Config
 	client kubernetes.Interface
-	rt     runtime.Runtime
+	rt     *runtime.Mux
 	tls    *tls.Config
 	clock  clock.WithTicker
 	log    *slog.Logger
 
 	podsDir, logDir string
 	machine         machine.Facts
-	features        runtime.Features
+	features        runtime.Features // of the default runtime
 	allocatable     corev1.ResourceList
 	serviceEnv      map[string]string
 	images          image.Table
@@ -66,6 +67,8 @@ type Node struct {
 	starts          *tickets
 	queued          atomic.Int64 // when pods were last seen to queue up, in Unix nanoseconds
 	informer        cache.SharedIndexInformer
+	namespaces      cache.SharedIndexInformer
+	private         privatePaths
 	listener        net.Listener // of the node's API; nil without one
 	ready           chan struct{}
 	statusChanged   chan struct{} // requests a status report
@@ -83,7 +86,7 @@ type Node struct {
 
 // New returns a node that does nothing yet. It listens already, so that its port is known. serving has the certificate of the node's API
 // and the authorities of its clients' certificates; without it (nil) the node serves no API, and logs and exec do not work.
-func New(cfg Config, client kubernetes.Interface, rt runtime.Runtime, serving *tls.Config) (*Node, error) {
+func New(cfg Config, client kubernetes.Interface, rt *runtime.Mux, serving *tls.Config) (*Node, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("configuring the node: %w", err)
 	}
@@ -91,11 +94,15 @@ func New(cfg Config, client kubernetes.Interface, rt runtime.Runtime, serving *t
 	if err != nil {
 		return nil, err
 	}
+	standard, err := rt.Open(cfg.Runtime)
+	if err != nil {
+		return nil, err
+	}
 	n := &Node{
 		cfg: cfg, client: client, rt: rt, clock: cfg.Clock, log: cfg.Log.With("node", cfg.Name),
 		podsDir:       filepath.Join(cfg.Dir, "pods"),
 		logDir:        filepath.Join(cfg.Dir, "logs"),
-		features:      rt.Features(),
+		features:      standard.Features(),
 		serviceEnv:    serviceEnv(cfg.APIServer),
 		images:        append(append(image.Table(nil), cfg.Images...), image.Defaults()...),
 		prepares:      newTickets(cfg.StartConcurrency),
@@ -125,6 +132,7 @@ func New(cfg Config, client kubernetes.Interface, rt runtime.Runtime, serving *t
 		return nil, err
 	}
 	n.informer = n.newInformer()
+	n.namespaces = coreinformers.NewNamespaceInformer(client, 0, cache.Indexers{})
 	n.services = newServiceNames(n)
 	n.broadcaster = record.NewBroadcaster()
 	n.events = events{n.broadcaster.NewRecorder(scheme.Scheme, corev1.EventSource{Component: "kubelet", Host: cfg.Name})}
@@ -176,6 +184,7 @@ func (n *Node) Run(ctx context.Context) error {
 	n.tasks.Go(func() { n.services.run(ctx) })
 	n.tasks.Go(func() { n.informer.RunWithContext(ctx) })
 	n.tasks.Go(func() { n.services.informer.RunWithContext(ctx) })
+	n.tasks.Go(func() { n.namespaces.RunWithContext(ctx) })
 	if !cache.WaitFor(ctx, "", n.informer.HasSyncedChecker(), n.services.informer.HasSyncedChecker()) {
 		return nil // ctx has ended
 	}

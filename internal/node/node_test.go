@@ -468,7 +468,7 @@ func TestAPodIsToldWhatItDoesNotGet(t *testing.T) {
 		w.create(pod)
 		check(t, "phase", corev1.PodSucceeded, w.pod("p").Status.Phase)
 		check(t, "events", []string{
-			"NotSupported: Pods are processes of the machine here, without spec.shareProcessNamespace, spec.hostUsers: false, spec.securityContext.sysctls",
+			"NotSupported: The host runtime ignores spec.shareProcessNamespace, spec.hostUsers: false, spec.securityContext.sysctls",
 		}, w.events("p"))
 	})
 }

@@ -5,10 +5,7 @@ package node
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
-	"os"
-	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -16,13 +13,12 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/drover-dev/drover/internal/node/downward"
-	"github.com/drover-dev/drover/internal/node/hostfiles"
 	"github.com/drover-dev/drover/internal/node/objects"
 	"github.com/drover-dev/drover/internal/node/podlife"
 	"github.com/drover-dev/drover/internal/node/volume"
 )
 
-// prepare brings the pod's volumes and files to life, or notes when to try again.
+// prepare creates the pod's sandbox, volumes and files, or schedules a retry.
 func (w *worker) prepare(ctx context.Context) {
 	defer func() {
 		w.mu.Lock()
@@ -32,7 +28,16 @@ func (w *worker) prepare(ctx context.Context) {
 	w.mu.Lock()
 	pod, previous := w.pod, w.partial
 	w.mu.Unlock()
-	set, err := w.n.prepare(ctx, pod, previous, true)
+	if err := w.createSandbox(ctx, pod); err != nil {
+		if ctx.Err() == nil {
+			w.n.events.pod(pod, corev1.EventTypeWarning, "FailedCreatePodSandBox", "Failed to create pod sandbox: "+err.Error())
+		}
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.prepareTries.after(w.n.clock.Now(), w.n.cfg.RetryBackOff)
+		return
+	}
+	set, err := w.setUpVolumes(ctx, pod, previous, true)
 
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -74,79 +79,25 @@ func (w *worker) tellMountLocked(pod *corev1.Pod, err error) {
 	}
 }
 
-// prepare makes what the containers of a pod share or brings it up to date. previous is what it returned last for this pod; first says
-// that the pod has not been prepared by this process. With an error comes what works nevertheless.
-func (n *Node) prepare(ctx context.Context, pod *corev1.Pod, previous *volume.Set, first bool) (*volume.Set, error) {
+// setUpVolumes creates or updates the pod's volumes, and with first also its files in /etc. previous is its last result. With an error it
+// still returns the volumes that work.
+func (w *worker) setUpVolumes(ctx context.Context, pod *corev1.Pod, previous *volume.Set, first bool) (*volume.Set, error) {
+	n := w.n
 	release, err := n.prepares.take(ctx)
 	if err != nil {
 		return previous, err
 	}
 	defer release()
-	set, err := n.volumes.Setup(ctx, n.values(pod), previous)
+	set, err := n.volumes.Setup(ctx, w.values(pod), previous)
 	if err == nil && first {
-		err = n.writeHostFiles(pod)
+		err = w.writeEtcFiles(pod)
 	}
 	return set, err
 }
 
-// values are what the pod may see of itself.
-func (n *Node) values(pod *corev1.Pod) downward.Values {
-	v := downward.Values{Pod: pod, HostIPs: n.cfg.IPs, PodIPs: n.cfg.IPs, Allocatable: n.allocatable}
-	if len(pod.Status.PodIPs) > 0 {
-		v.PodIPs = nil
-		for _, ip := range pod.Status.PodIPs {
-			v.PodIPs = append(v.PodIPs, ip.IP)
-		}
-	}
-	return v
-}
-
-// Files of a pod beside its volumes, below its directory.
-const (
-	hostsFile    = "hosts"
-	hostnameFile = "hostname"
-	resolvFile   = "resolv.conf"
-)
-
-func (n *Node) writeHostFiles(pod *corev1.Pod) error {
-	host, domain := hostfiles.Name(pod, n.cfg.ClusterDomain)
-	if err := hostfiles.CheckFQDN(pod, host, domain); err != nil {
-		return err
-	}
-	var hostsOfHost []byte
-	if pod.Spec.HostNetwork {
-		hostsOfHost, _ = os.ReadFile("/etc/hosts") // a machine without one has nothing to add
-	}
-	dir := n.volumes.PodDir(pod.UID)
-	err := n.neighbours.write(pod.UID, domain, func(neighbours []string) error {
-		return n.services.write(pod.Namespace, func(lines []string) error {
-			return writeFile(filepath.Join(dir, hostsFile), hostfiles.Hosts(pod, n.cfg.IPs, host, domain, hostsOfHost, neighbours, lines))
-		})
-	})
-	if err != nil {
-		return fmt.Errorf("writing the pod's /etc/%s: %w", hostsFile, err)
-	}
-	files := map[string][]byte{
-		hostnameFile: []byte(hostfiles.KernelName(pod, host, domain, n.machine.Hostname) + "\n"),
-	}
-	resolvOfHost, _ := os.ReadFile("/etc/resolv.conf")
-	if text, ok := hostfiles.Resolv(pod, resolvOfHost); ok {
-		files[resolvFile] = text
-	}
-	for name, text := range files {
-		if err := writeFile(filepath.Join(dir, name), text); err != nil {
-			return fmt.Errorf("writing the pod's /etc/%s: %w", name, err)
-		}
-	}
-	return nil
-}
-
-// writeFile writes a file that every user of a container may read.
-func writeFile(path string, text []byte) error {
-	if err := os.WriteFile(path, text, 0o644); err != nil {
-		return err
-	}
-	return os.Chmod(path, 0o644)
+// values returns what the downward API exposes.
+func (w *worker) values(pod *corev1.Pod) downward.Values {
+	return downward.Values{Pod: pod, HostIPs: w.n.cfg.IPs, PodIPs: w.podIPs(), Allocatable: w.n.allocatable}
 }
 
 // liveVolumes follows what a pod's volumes mirror. Its fields belong to the worker's lock.
@@ -193,7 +144,7 @@ func (w *worker) refresh(ctx context.Context) {
 	w.mu.Lock()
 	pod, previous := w.pod, w.volumes
 	w.mu.Unlock()
-	set, err := w.n.prepare(ctx, pod, previous, false)
+	set, err := w.setUpVolumes(ctx, pod, previous, false)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if ctx.Err() != nil {

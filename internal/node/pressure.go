@@ -136,7 +136,7 @@ func (n *Node) scratchUsage(p activePod) (total int64) {
 		}
 	}
 	for _, id := range p.ids {
-		if status, _ := n.rt.Status(id); status.Scratch != "" {
+		if status, _ := n.rt.For(id).Status(id); status.Scratch != "" {
 			size, _ := fstree.Usage(status.Scratch)
 			total += size
 		}

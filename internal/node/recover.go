@@ -6,8 +6,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -54,6 +56,11 @@ func (n *Node) recoverContainers(w *worker, found []runtime.Status) {
 		attempts[id.container] = append(attempts[id.container], n.attempt(w.pod, spec, id, status))
 		n.reportDroppedOutput(w.pod, id.container, status)
 		images[id.container], users[id.container] = id.image, userOf(status.Spec)
+	}
+	if w.ownNetwork && len(found) > 0 { // probes need the address at once
+		if attachment, ok := n.cfg.Network.Pods()[w.uid]; ok {
+			w.sandbox.Store(&sandbox{n.rt.For(found[0].Spec.ID), attachment})
+		}
 	}
 	told := map[string]*corev1.ContainerStatus{}
 	for _, list := range [][]corev1.ContainerStatus{w.pod.Status.InitContainerStatuses, w.pod.Status.ContainerStatuses, w.pod.Status.EphemeralContainerStatuses} {
@@ -106,13 +113,14 @@ func (n *Node) clearPod(ctx context.Context, uid types.UID, statuses []runtime.S
 			if ctx.Err() != nil {
 				return
 			}
-			if err := n.rt.Remove(ctx, id); err != nil && !errors.Is(err, runtime.ErrNotFound) {
+			if err := n.rt.For(id).Remove(ctx, id); err != nil && !errors.Is(err, runtime.ErrNotFound) {
 				n.log.Warn("Removing a container did not work", "id", id, "err", err)
 			}
 		})
 	}
 	all.Wait()
 	if ctx.Err() == nil {
+		n.removeSandbox(ctx, uid)
 		if err := n.volumes.Cleanup(uid); err != nil {
 			n.log.Warn("Removing the files of a pod did not work", "uid", uid, "err", err)
 		}
@@ -143,14 +151,14 @@ func (n *Node) endOrphan(ctx context.Context, status runtime.Status) {
 	if labels, err := identify(status.Spec.Labels); err == nil {
 		grace = max(grace, labels.grace)
 	}
-	sig := syscall.SIGTERM
+	sig := parseSignal(status.Spec.Labels[labelStopSignal])
 	for {
-		if err := n.rt.Signal(id, sig); err != nil && !errors.Is(err, runtime.ErrNotRunning) {
+		if err := n.rt.For(id).Signal(id, sig); err != nil && !errors.Is(err, runtime.ErrNotRunning) {
 			n.log.Warn("Sending a signal did not work", "id", id, "err", err)
 		}
 		timer := n.clock.NewTimer(grace)
 		select {
-		case <-n.rt.Done(id):
+		case <-n.rt.For(id).Done(id):
 			timer.Stop()
 			return
 		case <-ctx.Done():
@@ -168,6 +176,9 @@ func (n *Node) sweepFiles(ctx context.Context) {
 	if err != nil {
 		n.log.Warn("Looking for directories of pods did not work", "err", err)
 	}
+	if n.cfg.Network != nil {
+		uids = slices.AppendSeq(uids, maps.Keys(n.cfg.Network.Pods()))
+	}
 	for _, uid := range uids {
 		if ctx.Err() != nil {
 			return
@@ -175,6 +186,7 @@ func (n *Node) sweepFiles(ctx context.Context) {
 		if n.hasWorker(uid) || n.hasContainers(uid) {
 			continue
 		}
+		n.removeSandbox(ctx, uid)
 		if err := n.volumes.Cleanup(uid); err != nil {
 			n.log.Warn("Removing the files of a pod did not work", "uid", uid, "err", err)
 		}

@@ -113,7 +113,7 @@ func (n *Node) object() *corev1.Node {
 			corev1.LabelArchStable:        goruntime.GOARCH,
 			"beta.kubernetes.io/os":       goruntime.GOOS,
 			"beta.kubernetes.io/arch":     goruntime.GOARCH,
-			"node.drover.dev/pods-run-as": "processes",
+			"node.drover.dev/pods-run-as": n.podsRunAs(),
 		},
 		Annotations: map[string]string{},
 	}}
@@ -124,6 +124,13 @@ func (n *Node) object() *corev1.Node {
 	}
 	node.Status = n.status(nil)
 	return node
+}
+
+func (n *Node) podsRunAs() string {
+	if n.cfg.Runtime == runtime.OCI {
+		return "containers"
+	}
+	return "processes"
 }
 
 // limitations says what this machine does not let pods have.
@@ -179,7 +186,7 @@ func (n *Node) status(old []corev1.NodeCondition) corev1.NodeStatus {
 			BootID:                  n.machine.BootID,
 			KernelVersion:           n.machine.Kernel,
 			OSImage:                 n.machine.OSImage,
-			ContainerRuntimeVersion: idPrefix + "processes",
+			ContainerRuntimeVersion: idPrefix + n.podsRunAs(),
 			KubeletVersion:          n.cfg.KubernetesVersion,
 			OperatingSystem:         goruntime.GOOS,
 			Architecture:            goruntime.GOARCH,

@@ -12,7 +12,6 @@ import (
 	"net"
 	"net/http"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -144,7 +143,8 @@ func (n *Node) Log(ctx context.Context, pod *corev1.Pod, container string, o *co
 		options.Since = n.clock.Now().Add(-time.Duration(*o.SinceSeconds) * time.Second)
 	}
 	if o.Follow {
-		options.Done = n.rt.Done(strings.TrimPrefix(id, idPrefix))
+		id = strings.TrimPrefix(id, idPrefix)
+		options.Done = n.rt.For(id).Done(id)
 	}
 	return logs.Read(ctx, logs.Path(logs.PodDir(n.logDir, pod), container, attempt), options, stdout, stderr)
 }
@@ -226,7 +226,7 @@ func (n *Node) Exec(ctx context.Context, pod *corev1.Pod, container string, comm
 			}
 		}()
 	}
-	code, err := n.rt.Exec(ctx, id, e)
+	code, err := n.rt.For(id).Exec(ctx, id, e)
 	if err == nil && code != 0 {
 		return utilexec.CodeExitError{Err: fmt.Errorf("command terminated with exit code %d", code), Code: code}
 	}
@@ -256,7 +256,7 @@ func orDone[T any](ctx context.Context, in <-chan T) func(yield func(T) bool) {
 // probeExec runs the command of a probe or hook.
 func (n *Node) probeExec(ctx context.Context, id string, command []string, out io.Writer) (int, error) {
 	both := &shared{w: out}
-	return n.rt.Exec(ctx, id, runtime.Exec{Args: command, Stdout: both, Stderr: both})
+	return n.rt.For(id).Exec(ctx, id, runtime.Exec{Args: command, Stdout: both, Stderr: both})
 }
 
 // shared is a writer for two streams.
@@ -285,12 +285,12 @@ func (n *Node) Attach(ctx context.Context, pod *corev1.Pod, container string, s 
 	// The place in the log comes before the input: the container may answer before anything else is done here.
 	none := int64(0)
 	output, err := logs.Open(logs.Path(logs.PodDir(n.logDir, pod), container, attempt),
-		logs.Options{Tail: &none, Done: n.rt.Done(id), Poll: logPoll / 5, Clock: n.clock})
+		logs.Options{Tail: &none, Done: n.rt.For(id).Done(id), Poll: logPoll / 5, Clock: n.clock})
 	if err != nil {
 		return err
 	}
 	defer output.Close()
-	if rt, ok := n.rt.(runtime.Attacher); ok {
+	if rt, ok := n.rt.For(id).(runtime.Attacher); ok {
 		if s.Resize != nil {
 			go func() {
 				for size := range orDone(ctx, s.Resize) {
@@ -325,17 +325,9 @@ func (n *Node) Attach(ctx context.Context, pod *corev1.Pod, container string, s 
 	return output.Copy(ctx, s.Stdout, stderr)
 }
 
-// Forward carries bytes between a stream and a port of the pod, which is a port of this machine: on the loopback interface, as in a cluster,
-// or else on the pod's address. It is part of the node's API.
+// Forward copies bytes between a stream and a port of the pod. It is part of the node's API.
 func (n *Node) Forward(ctx context.Context, pod *corev1.Pod, port int32, stream io.ReadWriteCloser) error {
-	var conn net.Conn
-	var err error
-	for _, ip := range []string{"127.0.0.1", "::1", n.cfg.IPs[0]} {
-		var dialer net.Dialer
-		if conn, err = dialer.DialContext(ctx, "tcp", net.JoinHostPort(ip, strconv.Itoa(int(port)))); err == nil {
-			break
-		}
-	}
+	conn, err := n.dialPod(ctx, pod, port)
 	if err != nil {
 		return fmt.Errorf("connecting to port %d of pod %s: %w", port, podKey(pod), err)
 	}
@@ -344,7 +336,7 @@ func (n *Node) Forward(ctx context.Context, pod *corev1.Pod, port int32, stream 
 	defer stop()
 	go func() {
 		_, _ = io.Copy(conn, stream) // when one side goes, the other learns it by the end of its input
-		if half, ok := conn.(*net.TCPConn); ok {
+		if half, ok := conn.(interface{ CloseWrite() error }); ok {
 			_ = half.CloseWrite()
 		}
 	}()

@@ -15,6 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	coreinformers "k8s.io/client-go/informers/core/v1"
 	"k8s.io/client-go/tools/cache"
+	"k8s.io/utils/ptr"
 
 	"github.com/drover-dev/drover/internal/node/hostfiles"
 	"github.com/drover-dev/drover/internal/node/services"
@@ -75,6 +76,20 @@ func (s *serviceNames) env(namespace string) map[string]string {
 	return services.Env(here, s.n.cfg.IPs[0])
 }
 
+// clusterEnv returns the variables for a container on the pod network.
+func (s *serviceNames) clusterEnv(pod *corev1.Pod) map[string]string {
+	api := services.Service{Name: "kubernetes", Ports: []services.Port{{Name: "https", Protocol: "TCP", Number: 443}}}
+	vars := services.Env([]services.Service{api}, s.n.cfg.APIServiceIP)
+	if ptr.Deref(pod.Spec.EnableServiceLinks, true) {
+		for _, o := range s.informer.GetStore().List() {
+			if service := o.(*corev1.Service); service.Namespace == pod.Namespace {
+				maps.Copy(vars, services.ClusterEnv(service))
+			}
+		}
+	}
+	return vars
+}
+
 func (s *serviceNames) lines(namespace string) []string {
 	return services.Hosts(s.list(), s.n.cfg.IPs, namespace, s.n.cfg.ClusterDomain)
 }
@@ -107,6 +122,9 @@ func (s *serviceNames) refresh() {
 	s.n.mu.Unlock()
 	lines := map[string][]string{}
 	for _, w := range workers {
+		if w.ownNetwork {
+			continue // it has cluster DNS
+		}
 		w.mu.Lock()
 		pod := w.pod
 		w.mu.Unlock()

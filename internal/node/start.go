@@ -6,13 +6,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/drover-dev/drover/internal/node/image"
 	"github.com/drover-dev/drover/internal/node/logs"
 	"github.com/drover-dev/drover/internal/node/podlife"
 	"github.com/drover-dev/drover/internal/node/probe"
@@ -31,6 +29,9 @@ const (
 // startExitCode stands in the status of a container whose command could not be run; containerd has the same.
 const startExitCode = 128
 
+// notFoundExitCode is the exit code of a shell that did not find a program.
+const notFoundExitCode = 127
+
 // trouble is why a container could not be started, in the words of its status.
 type trouble struct {
 	reason  string
@@ -45,12 +46,6 @@ func (w *worker) start(ctx, opCtx context.Context, name string, epoch int32) {
 		w.starting = ""
 		w.mu.Unlock()
 	}()
-	release, err := w.n.starts.take(opCtx)
-	if err != nil {
-		return
-	}
-	defer release()
-
 	w.mu.Lock()
 	pod, volumes := w.pod, w.volumes
 	c := w.containers[name]
@@ -71,14 +66,21 @@ func (w *worker) start(ctx, opCtx context.Context, name string, epoch int32) {
 	}
 	w.mu.Unlock()
 
-	img, found, err := w.n.images.Lookup(spec.Image)
-	id.image = img.Ref()
-	if t := w.imageTrouble(spec, img, found, err); t != nil {
+	img, t := w.resolveImage(opCtx, pod, spec) // before taking a slot, so that a slow pull delays no other pod
+	if opCtx.Err() != nil {
+		return
+	}
+	if t != nil {
 		w.noteTrouble(name, spec.Image, t)
 		return
 	}
-	w.ordinary(pod, name, "Pulled", fmt.Sprintf("Container image %q already present on machine", spec.Image))
-	plan, err := w.n.containerSpec(opCtx, pod, spec, img, volumes, id)
+	release, err := w.n.starts.take(opCtx)
+	if err != nil {
+		return
+	}
+	defer release()
+	id.image = img.id
+	plan, err := w.containerSpec(opCtx, pod, spec, img, volumes, id)
 	if opCtx.Err() != nil {
 		return
 	}
@@ -89,7 +91,7 @@ func (w *worker) start(ctx, opCtx context.Context, name string, epoch int32) {
 	}
 	w.tellUnenforced(pod, name, plan.Limits)
 	// From here on the end of the pod must not come between a start and the knowledge of it.
-	status, err := w.n.rt.Start(context.WithoutCancel(ctx), plan)
+	status, err := w.sandbox.Load().rt.Start(context.WithoutCancel(ctx), plan)
 	if errors.Is(err, runtime.ErrExists) {
 		status, err = w.n.adopt(plan.ID)
 	}
@@ -105,7 +107,7 @@ func (w *worker) start(ctx, opCtx context.Context, name string, epoch int32) {
 
 // tellUnenforced says once for each container which of its limits this machine does not enforce.
 func (w *worker) tellUnenforced(pod *corev1.Pod, name string, limits runtime.Limits) {
-	notes := w.n.features.Unenforced(limits)
+	notes := w.sandbox.Load().rt.Features().Unenforced(limits)
 	key := "unenforced " + name
 	w.mu.Lock()
 	told := w.told[key] > 0
@@ -119,7 +121,7 @@ func (w *worker) tellUnenforced(pod *corev1.Pod, name string, limits runtime.Lim
 // adopt returns the status of an attempt that the runtime knows already, which happens when this process was killed between its start and
 // everybody's knowledge of it.
 func (n *Node) adopt(id string) (runtime.Status, error) {
-	if status, ok := n.rt.Status(id); ok {
+	if status, ok := n.rt.For(id).Status(id); ok {
 		return status, nil
 	}
 	return runtime.Status{}, fmt.Errorf("container %s exists, but nobody knows it", id)
@@ -158,7 +160,8 @@ func (w *worker) forget(ctx context.Context, pod *corev1.Pod, name string, older
 		return
 	}
 	for _, a := range older[1:] {
-		if err := w.n.rt.Remove(ctx, strings.TrimPrefix(a.ID, idPrefix)); err != nil && !errors.Is(err, runtime.ErrNotFound) {
+		id := strings.TrimPrefix(a.ID, idPrefix)
+		if err := w.n.rt.For(id).Remove(ctx, id); err != nil && !errors.Is(err, runtime.ErrNotFound) {
 			w.n.log.Warn("Removing an old container did not work", "pod", podKey(pod), "container", name, "err", err)
 		}
 		if err := logs.RemoveAttempt(logs.Path(logs.PodDir(w.n.logDir, pod), name, a.Number)); err != nil {
@@ -169,7 +172,7 @@ func (w *worker) forget(ctx context.Context, pod *corev1.Pod, name string, older
 
 // postStart runs the hook of a container that was just started. A hook that fails ends the container.
 func (w *worker) postStart(ctx, ended context.Context, pod *corev1.Pod, spec *corev1.Container, id string) {
-	err := w.n.prober.Run(ended, w.n.target(pod, spec, id, w.n.clock.Now()), spec.Lifecycle.PostStart)
+	err := w.n.prober.Run(ended, w.target(pod, spec, id, w.n.clock.Now()), spec.Lifecycle.PostStart)
 	if ended.Err() != nil && ctx.Err() == nil {
 		err = errors.New("the container has ended")
 	}
@@ -206,7 +209,7 @@ func runs(c *container) bool {
 func (w *worker) startFailed(pod *corev1.Pod, name string, id identity, args []string, err error) {
 	var start *runtime.StartError
 	message := err.Error()
-	if inner := errors.Unwrap(err); inner != nil {
+	if inner := errors.Unwrap(err); inner != nil && strings.HasPrefix(message, "starting container") {
 		message = inner.Error() // without the container's ID, which says nothing to a user
 	}
 	switch {
@@ -215,7 +218,10 @@ func (w *worker) startFailed(pod *corev1.Pod, name string, id identity, args []s
 		if strings.Contains(args[0], "/") {
 			why = "no such file or directory"
 		}
-		message = fmt.Sprintf("exec: %q: %s: images are not pulled on this node, a container's command is a program of this machine", args[0], why)
+		message = fmt.Sprintf("exec: %q: %s", args[0], why)
+		if w.runtime == runtime.Host {
+			message += ": " + w.n.missingProgramHint()
+		}
 	case errors.As(err, &start):
 		message = start.Error()
 	}
@@ -251,43 +257,19 @@ func (w *worker) startFailed(pod *corev1.Pod, name string, id identity, args []s
 	}
 }
 
-// imageTrouble says why an image cannot be used; nil when it can.
-func (w *worker) imageTrouble(c *corev1.Container, img image.Image, found bool, err error) *trouble {
-	back := w.n.cfg.ImageBackOff
-	switch {
-	case errors.Is(err, image.ErrInvalidName) && len(c.Command) == 0: // with a command, a name nobody has filled in yet does no harm
-		return &trouble{reasonInvalidImageName, fmt.Sprintf("Failed to apply default image tag %q: couldn't parse image name", c.Image), back}
-	case found && img.Root != "":
-		if _, statErr := os.Stat(img.Root); statErr != nil {
-			return &trouble{reasonErrImagePull, fmt.Sprintf("image %q is mapped to a directory that cannot be used: %v", c.Image, statErr), back}
-		}
-	}
-	if len(img.Command(c.Command, c.Args)) == 0 || !found && len(c.Command) == 0 {
-		return &trouble{reasonErrImagePull, fmt.Sprintf("nothing is pulled on this node, and image %q is not in its table of images, so it is not known what "+
-			"container %q should run: give the container a command, which then runs as a program of this machine, or add the image to the table (drover up --images)", c.Image, c.Name), back}
-	}
-	return nil
-}
-
 // noteTrouble notes why a container with this image waits and when it is tried again, and tells of trouble with the image.
 func (w *worker) noteTrouble(name, img string, t *trouble) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	c := w.containers[name]
-	before := c.Waiting
-	if before == nil || before.Image != img {
-		before, c.tries = &podlife.Waiting{}, retry{}
+	if c.Waiting == nil || c.Waiting.Image != img {
+		c.tries = retry{}
 	}
-	c.tries.after(w.n.clock.Now(), t.backOff)
+	c.failed = w.n.clock.Now()
+	c.tries.after(c.failed, t.backOff)
 	c.Waiting = &podlife.Waiting{Reason: t.reason, Message: t.message, Retry: c.tries.next, Image: img}
 	switch t.reason {
 	case reasonErrImagePull:
-		if before.Reason == reasonErrImagePull || before.Reason == reasonImagePullBackOff {
-			c.Waiting.Reason = reasonImagePullBackOff
-			c.Waiting.Message = fmt.Sprintf("Back-off pulling image %q: ErrImagePull: %s", img, t.message)
-			w.n.events.container(w.pod, name, corev1.EventTypeNormal, "BackOff", fmt.Sprintf("Back-off pulling image %q", img))
-			return
-		}
 		w.n.events.container(w.pod, name, corev1.EventTypeWarning, "Failed", fmt.Sprintf("Failed to pull image %q: %s", img, t.message))
 	case reasonInvalidImageName:
 		w.n.events.container(w.pod, name, corev1.EventTypeWarning, "InspectFailed", t.message)
@@ -318,7 +300,7 @@ func (w *worker) watchLocked(ctx context.Context, name string, probes bool) {
 	w.goBusy(func() {
 		defer end()
 		select {
-		case <-w.n.rt.Done(id):
+		case <-w.n.rt.For(id).Done(id):
 			w.ended(name, id)
 		case <-ctx.Done():
 		}
@@ -331,7 +313,7 @@ func (w *worker) ended(name, id string) {
 	pod := w.pod
 	w.mu.Unlock()
 	spec := findContainer(&pod.Spec, name)
-	status, ok := w.n.rt.Status(id)
+	status, ok := w.n.rt.For(id).Status(id)
 	var over podlife.Attempt
 	if ok && status.State != runtime.Running && spec != nil {
 		labels, err := identify(status.Spec.Labels)
@@ -340,6 +322,9 @@ func (w *worker) ended(name, id string) {
 		}
 		over = w.n.attempt(pod, spec, labels, status)
 		w.n.reportDroppedOutput(pod, name, status)
+		if over.ExitCode == notFoundExitCode && w.runtime == runtime.Host {
+			w.n.events.container(pod, name, corev1.EventTypeWarning, "Failed", "Exit code 127 usually means that a program was not found: "+w.n.missingProgramHint())
+		}
 	} else {
 		over = podlife.Attempt{State: podlife.Lost, FinishedAt: w.n.clock.Now(), Message: "The runtime knows nothing of this container any more"}
 	}
@@ -372,7 +357,7 @@ func (w *worker) probeLocked(spec *corev1.Container, c *container) {
 		}
 	}
 	latest, pod := c.Latest(), w.pod
-	target := w.n.target(pod, spec, strings.TrimPrefix(latest.ID, idPrefix), latest.StartedAt)
+	target := w.target(pod, spec, strings.TrimPrefix(latest.ID, idPrefix), latest.StartedAt)
 	id, started, ended := latest.ID, c.WasStarted, c.ended
 	w.goBusy(func() {
 		w.n.prober.Watch(ended, target, started, probe.Reporter{
@@ -406,12 +391,16 @@ func (w *worker) verdict(name, id string, kind probe.Kind, ok bool) {
 	w.poke()
 }
 
-func (n *Node) target(pod *corev1.Pod, c *corev1.Container, id string, startedAt time.Time) probe.Target {
-	ip := pod.Status.PodIP
-	if ip == "" {
-		ip = n.cfg.IPs[0]
+// target describes a container to probes and hooks.
+func (w *worker) target(pod *corev1.Pod, c *corev1.Container, id string, startedAt time.Time) probe.Target {
+	t := probe.Target{ID: id, Container: c, PodIP: pod.Status.PodIP, StartedAt: startedAt}
+	if ips := w.podIPs(); len(ips) > 0 {
+		t.PodIP = ips[0]
 	}
-	return probe.Target{ID: id, Container: c, PodIP: ip, StartedAt: startedAt}
+	if w.ownNetwork {
+		t.Dial = w.n.cfg.Network.DialContext
+	}
+	return t
 }
 
 // attempt turns what the runtime says of a container into an attempt.

@@ -3,8 +3,10 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -111,7 +113,8 @@ func (w *worker) end(ctx context.Context, e ending) {
 	if ctx.Err() != nil || e.ended.Err() != nil {
 		return
 	}
-	w.signal(pod, id, stopSignal(spec))
+	status, _ := w.n.rt.For(id).Status(id)
+	w.signal(pod, id, stopSignal(spec, status.Spec.Labels[labelStopSignal]))
 	least := w.n.clock.Now().Add(minimumGrace)
 	killAt := func() time.Time {
 		if d := e.deadline(); d.After(least) {
@@ -127,7 +130,7 @@ func (w *worker) end(ctx context.Context, e ending) {
 }
 
 func (w *worker) signal(pod *corev1.Pod, id string, sig syscall.Signal) {
-	err := w.n.rt.Signal(id, sig)
+	err := w.n.rt.For(id).Signal(id, sig)
 	if err != nil && !errors.Is(err, runtime.ErrNotFound) && !errors.Is(err, runtime.ErrNotRunning) {
 		w.n.log.Warn("Sending a signal did not work", "pod", podKey(pod), "id", id, "signal", sig, "err", err)
 	}
@@ -142,7 +145,7 @@ func (w *worker) preStop(ctx context.Context, e ending, pod *corev1.Pod, spec *c
 	var hook sync.WaitGroup
 	hook.Go(func() {
 		defer done()
-		err = w.n.prober.Run(hookCtx, w.n.target(pod, spec, id, w.n.clock.Now()), spec.Lifecycle.PreStop)
+		err = w.n.prober.Run(hookCtx, w.target(pod, spec, id, w.n.clock.Now()), spec.Lifecycle.PreStop)
 	})
 	inTime := w.await(ctx, returned, e.deadline)
 	cancel()
@@ -200,14 +203,27 @@ func (w *worker) deadline(began time.Time, probe *corev1.Probe) time.Time {
 	return began.Add(graceOf(pod))
 }
 
-// stopSignal is the signal that asks a container to end.
-func stopSignal(c *corev1.Container) syscall.Signal {
+// stopSignal returns the signal that asks a container to exit: its own, or else its image's.
+func stopSignal(c *corev1.Container, ofImage string) syscall.Signal {
 	if c.Lifecycle != nil && c.Lifecycle.StopSignal != nil {
-		if sig := unix.SignalNum(string(*c.Lifecycle.StopSignal)); sig != 0 {
-			return sig
-		}
+		return parseSignal(string(*c.Lifecycle.StopSignal))
 	}
-	return syscall.SIGTERM
+	return parseSignal(ofImage)
+}
+
+// parseSignal accepts the forms "SIGQUIT", "QUIT", "3" and "SIGRTMIN+3". Anything else means SIGTERM.
+func parseSignal(text string) syscall.Signal {
+	const rtMin, rtMax = 34, 64
+	name, base := strings.TrimPrefix(strings.ToUpper(text), "SIG"), 0
+	if rest, ok := strings.CutPrefix(name, "RTMIN"); ok {
+		name, base = cmp.Or(rest, "0"), rtMin
+	} else if rest, ok := strings.CutPrefix(name, "RTMAX"); ok {
+		name, base = cmp.Or(rest, "0"), rtMax
+	}
+	if n, err := strconv.Atoi(name); err == nil && base+n > 0 && base+n <= rtMax {
+		return syscall.Signal(base + n)
+	}
+	return cmp.Or(unix.SignalNum("SIG"+name), syscall.SIGTERM)
 }
 
 // conclude takes away what is left of a pod that has ended, and then its object if its deletion has been waiting for that. The
@@ -228,9 +244,12 @@ func (w *worker) conclude(ctx context.Context) {
 	}
 	w.mu.Unlock()
 	for _, id := range ids {
-		if err := w.n.rt.Remove(ctx, id); err != nil && !errors.Is(err, runtime.ErrNotFound) {
+		if err := w.n.rt.For(id).Remove(ctx, id); err != nil && !errors.Is(err, runtime.ErrNotFound) {
 			w.n.log.Warn("Removing a container did not work", "pod", podKey(pod), "id", id, "err", err)
 		}
+	}
+	if w.runtime == runtime.OCI {
+		w.n.removeSandbox(ctx, w.uid)
 	}
 	if err := w.n.volumes.CleanupPod(pod); err != nil {
 		w.n.log.Warn("Removing the files of a pod did not work", "pod", podKey(pod), "err", err)

@@ -106,7 +106,7 @@ func (n *Node) overuse(pod *corev1.Pod, ids map[string]string) (string, error) {
 // writtenBy returns how many bytes of disk a container has taken: its logs, and what it has written outside its volumes.
 func (n *Node) writtenBy(pod *corev1.Pod, container, id string) (int64, error) {
 	logged, err := fstree.Usage(filepath.Join(logs.PodDir(n.logDir, pod), container))
-	status, _ := n.rt.Status(id)
+	status, _ := n.rt.For(id).Status(id)
 	if status.Scratch == "" {
 		return logged, err
 	}

@@ -16,6 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/drover-dev/drover/internal/node/podlife"
+	"github.com/drover-dev/drover/internal/node/runtime"
 	"github.com/drover-dev/drover/internal/node/volume"
 )
 
@@ -32,6 +33,10 @@ type worker struct {
 	wake chan struct{} // has room for one; more would say nothing more
 	done chan struct{} // closed when run has returned
 	busy sync.WaitGroup
+
+	runtime    string                  // runtime.Host or runtime.OCI
+	ownNetwork bool                    // the pod gets its own network namespace
+	sandbox    atomic.Pointer[sandbox] // nil until created or recovered
 
 	demands demands     // what the pod asks of the node
 	freed   atomic.Bool // its place can be taken
@@ -61,9 +66,10 @@ type worker struct {
 // container is what a worker knows of a container.
 type container struct {
 	podlife.Container
-	ended context.Context    // of the newest attempt: done when it has ended
-	end   context.CancelFunc // what ends it
-	tries retry
+	ended  context.Context    // of the newest attempt: done when it has ended
+	end    context.CancelFunc // what ends it
+	tries  retry
+	failed time.Time // when Waiting was last set
 }
 
 // retry counts attempts at something that does not work, and says when to try again.
@@ -81,11 +87,13 @@ func (r *retry) after(now time.Time, b podlife.BackOff) {
 	r.next = now.Add(r.last)
 }
 
-func (n *Node) newWorker(pod *corev1.Pod) *worker {
+func (n *Node) newWorker(pod *corev1.Pod, runtimeName string) *worker {
 	return &worker{
 		n:          n,
 		uid:        pod.UID,
 		key:        podKey(pod),
+		runtime:    runtimeName,
+		ownNetwork: runtimeName == runtime.OCI && !pod.Spec.HostNetwork,
 		seen:       n.clock.Now(),
 		wake:       make(chan struct{}, 1),
 		done:       make(chan struct{}),
@@ -131,6 +139,13 @@ func (w *worker) noteLocked(pod *corev1.Pod) {
 		w.live.stale = true
 	}
 	if len(before.Spec.EphemeralContainers) != len(pod.Spec.EphemeralContainers) {
+		ignored := ignoredFields{host: w.runtime == runtime.Host}
+		for _, c := range containersOf(&pod.Spec) {
+			if findContainer(&before.Spec, c.Name) == nil {
+				ignored.addContainer(&pod.Spec, c)
+			}
+		}
+		ignored.report(w.n.events, pod, w.runtime)
 		w.live.end() // the new one may use volumes that none has used before
 		w.live.stale = true
 	}
@@ -201,6 +216,7 @@ func (w *worker) step(ctx, opCtx context.Context) (time.Time, bool) {
 	var at earliest
 
 	w.decideStop(now, &at)
+	w.showPullBackOffLocked(now, &at)
 	facts := w.factsLocked(now)
 	plan := podlife.Decide(facts)
 	at.add(plan.At)
@@ -290,6 +306,8 @@ func (w *worker) factsLocked(now time.Time) podlife.Facts {
 		BackOff:    w.n.cfg.BackOff,
 		Prepared:   w.volumes != nil || anyStarted,
 		HostIPs:    w.n.cfg.IPs,
+		OwnNetwork: w.ownNetwork,
+		PodIPs:     w.podIPs(),
 	}
 }
 

@@ -1,9 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package machine is the node of a standalone plane, put together: what runs pods, what gives claims their volumes, and the runtime
-// under both. It is apart from package app so that drover-controller does not link a node.
-//
-// Start reading at New.
+// Package machine assembles the node of a standalone cluster: the node daemon, its runtimes, the image store, the pod network and the
+// volume provisioner. It is separate from package app so that drover-controller does not link a node.
 package machine
 
 import (
@@ -14,24 +12,24 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
-	"sync"
-	"syscall"
-	"time"
 
+	"golang.org/x/sync/errgroup"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
 
 	"github.com/drover-dev/drover/internal/node"
 	"github.com/drover-dev/drover/internal/node/image"
+	"github.com/drover-dev/drover/internal/node/image/store"
 	"github.com/drover-dev/drover/internal/node/memory"
+	"github.com/drover-dev/drover/internal/node/network"
 	"github.com/drover-dev/drover/internal/node/provision"
 	"github.com/drover-dev/drover/internal/node/runtime"
-	"github.com/drover-dev/drover/internal/node/runtime/host"
 )
 
-// Config says where the node of a standalone plane keeps things and whom it talks to.
+// Config configures the node of a standalone cluster.
 type Config struct {
 	Name string
 	Dir  string // its own directory
@@ -41,6 +39,8 @@ type Config struct {
 	Runtime string
 	// RegistryMirrors are tried before an image's own registry.
 	RegistryMirrors []string
+	// Registries configures access to image registries.
+	Registries store.Registries
 	// ResolvConf is the file that names the upstream servers of cluster DNS. "" means that there are none.
 	ResolvConf string
 	// ServiceCIDR is the API server's range of cluster IPs.
@@ -49,32 +49,33 @@ type Config struct {
 	MaxLogBytes int64
 	// PIDLimit caps the processes and threads of each container. 0 means half of the machine's limit; negative means no limit.
 	PIDLimit int64
-	// Ephemeral ends all pods when the node stops, because nothing will take them on.
+	// Ephemeral kills all pods when the node stops, because no later node will adopt them.
 	Ephemeral bool
-	// Bind is the address of its API for logs and exec; a free port is taken.
+	// Bind is the address of the node's API, which takes a free port, and of host ports.
 	Bind net.IP
-	// APIServer is the "ip:port" under which pods reach the API server. They have the same address, and so has the node.
+	// APIServer is the API server's "ip:port". The IP is also the node's address.
 	APIServer string
-	// Cert, Key and CA are files: what the node shows, and who signs the certificates of its clients.
+	// Cert, Key and CA are the files of the node's serving certificate and of its clients' CA.
 	Cert, Key, CA string
-	// Images go before the table that every node has.
+	// Images take precedence over the host runtime's default image table.
 	Images image.Table
-	// Client is the common name of the one client that may use the node's API.
+	// Client is the common name of the only client that may use the node's API.
 	Client string
 }
 
-// Node is the node of a standalone plane: what runs pods, what gives claims their volumes, and the processes.
+// Node is the node of a standalone cluster.
 type Node struct {
-	node    *node.Node
-	claims  *provision.Provisioner
-	runtime *host.Runtime
-	memory  string // where a tmpfs is mounted; "": nowhere
-	ending  bool   // everything ends with the node
-	log     *slog.Logger
+	cfg      Config
+	node     *node.Node
+	claims   *provision.Provisioner
+	runtimes *runtime.Mux
+	images   *store.Store
+	network  *network.Network
+	memory   string // mount point of the tmpfs for pod files; "" if there is none
 }
 
-// New returns a node that does nothing yet. It finds again the containers that an earlier one has left running. It acts as
-// asNode; volumes are made and bound as asProvisioner.
+// New returns a node that has adopted the containers of an earlier run and has started nothing. The node uses the credentials asNode, and
+// the volume provisioner asProvisioner.
 func New(cfg Config, asNode, asProvisioner *rest.Config, log *slog.Logger) (_ *Node, err error) {
 	client, err := kubernetes.NewForConfig(clientConfig(asNode))
 	if err != nil {
@@ -88,75 +89,65 @@ func New(cfg Config, asNode, asProvisioner *rest.Config, log *slog.Logger) (_ *N
 	if err != nil {
 		return nil, err
 	}
-	inMemory := memoryIn(cfg.Dir)
-	made, err := memory.Mount(inMemory)
+	n := &Node{cfg: cfg, memory: memoryIn(cfg.Dir)}
+	mounted, err := memory.Mount(n.memory)
 	if err != nil {
-		log.Info("The files that pods are shown lie on disk", "reason", err)
-		inMemory = ""
+		log.Info("Secret and ConfigMap volumes are stored on disk", "reason", err)
+		n.memory = ""
 	}
 	defer func() {
-		if err != nil && made {
-			err = errors.Join(err, memory.Unmount(inMemory))
+		if err != nil && n.runtimes != nil {
+			err = errors.Join(err, n.runtimes.Close())
+		}
+		if err != nil && mounted {
+			err = errors.Join(err, memory.Unmount(n.memory))
 		}
 	}()
-	rt, err := host.New(host.Config{
-		Dir: runtimeIn(cfg.Dir), MemoryDir: inMemory, Places: node.Places(), Hide: cfg.Hide, Log: log,
-	})
+	if n.runtimes, err = openRuntimes(cfg, n.memory, log); err != nil {
+		return nil, err
+	}
+	if n.images, err = openImages(cfg, log); err != nil {
+		return nil, err
+	}
+	n.network, err = network.New(network.Config{
+		Dir: filepath.Join(cfg.Dir, "network"), APIServer: cfg.APIServer, Bind: cfg.Bind, ResolvConf: cfg.ResolvConf, Log: log,
+	}, client)
 	if err != nil {
 		return nil, err
 	}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, rt.Close())
-		}
-	}()
-	claims, err := provision.New(provision.Config{Dir: filepath.Join(cfg.Dir, "claims"), Node: cfg.Name, Log: log}, claimsClient)
+	if n.claims, err = provision.New(provision.Config{Dir: filepath.Join(cfg.Dir, "claims"), Node: cfg.Name, Log: log}, claimsClient); err != nil {
+		return nil, err
+	}
+	nodeConfig, err := n.nodeConfig(log)
 	if err != nil {
 		return nil, err
 	}
-	address, _, err := net.SplitHostPort(cfg.APIServer) // which listens where the node does
-	if err != nil {
-		return nil, fmt.Errorf("reading the address of the API server: %w", err)
+	if n.node, err = node.New(nodeConfig, client, n.runtimes, serving); err != nil {
+		return nil, err
 	}
-	n, err := node.New(node.Config{
+	return n, nil
+}
+
+func (n *Node) nodeConfig(log *slog.Logger) (node.Config, error) {
+	cfg := n.cfg
+	address, _, err := net.SplitHostPort(cfg.APIServer)
+	if err != nil {
+		return node.Config{}, fmt.Errorf("parsing the API server's address: %w", err)
+	}
+	serviceRange, err := netip.ParsePrefix(cfg.ServiceCIDR)
+	if err != nil {
+		return node.Config{}, fmt.Errorf("parsing the Service CIDR: %w", err)
+	}
+	c := node.Config{
 		Name: cfg.Name, Dir: cfg.Dir, IPs: []string{address}, Bind: net.JoinHostPort(cfg.Bind.String(), "0"),
-		APIClients: []string{cfg.Client}, APIServer: cfg.APIServer, Images: cfg.Images, Log: log, FilesDir: filesDir(inMemory),
-		LogTotalBytes: cfg.MaxLogBytes, PIDLimit: cfg.PIDLimit,
-	}, client, rt, serving)
-	if err != nil {
-		return nil, err
+		APIClients: []string{cfg.Client}, APIServer: cfg.APIServer, APIServiceIP: serviceRange.Addr().Next().String(),
+		Runtime: cfg.Runtime, Images: cfg.Images, ImageStore: n.images, Network: n.network, ResolvConf: cfg.ResolvConf,
+		LogTotalBytes: cfg.MaxLogBytes, PIDLimit: cfg.PIDLimit, Log: log,
 	}
-	return &Node{node: n, claims: claims, runtime: rt, memory: inMemory, ending: cfg.Ephemeral, log: log}, nil
-}
-
-// Mounted reports whether a node in dir has something mounted there, be it running or not.
-func Mounted(dir string) (bool, error) {
-	mounted, err := memory.IsMounted(memoryIn(dir))
-	if errors.Is(err, os.ErrNotExist) {
-		return false, nil
+	if n.memory != "" {
+		c.FilesDir = filepath.Join(n.memory, "pods")
 	}
-	return mounted, err
-}
-
-// Tidy takes away what a node in dir that was killed has left mounted there, unless containers of it run. None may run there
-// meanwhile.
-func Tidy(dir string) error {
-	alive, err := host.Alive(runtimeIn(dir))
-	if alive || err != nil {
-		return err
-	}
-	return memory.Unmount(memoryIn(dir))
-}
-
-func runtimeIn(dir string) string { return filepath.Join(dir, "runtime") }
-func memoryIn(dir string) string  { return filepath.Join(dir, "memory") }
-
-// filesDir is where the node keeps the small files of pods; "" leaves it to the node.
-func filesDir(inMemory string) string {
-	if inMemory == "" {
-		return ""
-	}
-	return filepath.Join(inMemory, "pods")
+	return c, nil
 }
 
 func clientConfig(rc *rest.Config) *rest.Config {
@@ -175,70 +166,49 @@ func servingTLS(cfg Config) (*tls.Config, error) {
 	}
 	authorities, err := os.ReadFile(cfg.CA)
 	if err != nil {
-		return nil, fmt.Errorf("reading the plane's certificate authority: %w", err)
+		return nil, fmt.Errorf("reading the cluster CA: %w", err)
 	}
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(authorities) {
-		return nil, fmt.Errorf("reading the plane's certificate authority: %s holds no certificate", cfg.CA)
+		return nil, fmt.Errorf("reading the cluster CA: %s holds no certificate", cfg.CA)
 	}
 	return &tls.Config{Certificates: []tls.Certificate{pair}, ClientCAs: pool, MinVersion: tls.VersionTLS12}, nil
 }
 
-// Run works until ctx ends or a part of the node fails. Containers go on running, unless the node is ephemeral. What pods are shown
-// goes with the last of them: without one that runs, it is made anew when the node runs again.
+// Run runs the node until ctx is canceled or a component fails. Containers keep running, unless the node is ephemeral.
 func (n *Node) Run(ctx context.Context) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	var claims sync.WaitGroup
-	var claimsErr error
-	claims.Go(func() {
-		if claimsErr = n.claims.Run(ctx); claimsErr != nil {
-			cancel()
-		}
-	})
-	err := n.node.Run(ctx)
-	cancel()
-	claims.Wait()
-	if n.ending {
-		err = errors.Join(err, n.endAll())
+	// The network stops last, so that its daemon exits at once if no container is left.
+	networkCtx, stopNetwork := context.WithCancel(context.WithoutCancel(ctx))
+	var podNetwork errgroup.Group
+	podNetwork.Go(func() error { return n.network.Run(networkCtx) })
+
+	err := n.runComponents(ctx)
+	if n.cfg.Ephemeral {
+		err = errors.Join(err, n.removeContainers())
 	}
 	if n.memory != "" && n.Survivors() == 0 {
 		err = errors.Join(err, memory.Unmount(n.memory))
 	}
-	return errors.Join(err, claimsErr, n.runtime.Close())
+	err = errors.Join(err, n.node.Close(), n.runtimes.Close())
+	stopNetwork()
+	return errors.Join(err, podNetwork.Wait())
 }
 
-// endTimeout bounds how long the end of the last containers is waited for.
-const endTimeout = 3 * time.Second
-
-// endAll kills every container and takes away what is left of it.
-func (n *Node) endAll() error {
-	ctx, cancel := context.WithTimeout(context.Background(), endTimeout)
-	defer cancel()
-	var errs []error
-	containers := n.runtime.List()
-	for _, c := range containers {
-		if c.State == runtime.Running {
-			if err := n.runtime.Signal(c.Spec.ID, syscall.SIGKILL); err != nil && !errors.Is(err, runtime.ErrNotRunning) && !errors.Is(err, runtime.ErrNotFound) {
-				errs = append(errs, fmt.Errorf("ending container %s: %w", c.Spec.ID, err))
-			}
+func (n *Node) runComponents(ctx context.Context) error {
+	if n.cfg.Runtime == runtime.OCI {
+		if err := n.network.Start(ctx); err != nil && ctx.Err() == nil {
+			return err
 		}
 	}
-	for _, c := range containers {
-		select {
-		case <-n.runtime.Done(c.Spec.ID):
-		case <-ctx.Done():
-			return errors.Join(append(errs, fmt.Errorf("waiting for the last containers to end: %w", ctx.Err()))...)
-		}
-		if err := n.runtime.Remove(ctx, c.Spec.ID); err != nil {
-			errs = append(errs, fmt.Errorf("clearing up after container %s: %w", c.Spec.ID, err))
-		}
-	}
-	return errors.Join(errs...)
+	group, ctx := errgroup.WithContext(ctx)
+	group.Go(func() error { return n.claims.Run(ctx) })
+	group.Go(func() error { return n.node.Run(ctx) })
+	n.images.Run(ctx)
+	return group.Wait()
 }
 
-// Ready is closed once the node takes pods.
+// Ready is closed once the node accepts pods.
 func (n *Node) Ready() <-chan struct{} { return n.node.Ready() }
 
-// Survivors returns how many pods go on running after Run has returned.
-func (n *Node) Survivors() int { return node.RunningPods(n.runtime.List()) }
+// Survivors returns how many pods keep running after Run has returned.
+func (n *Node) Survivors() int { return node.RunningPods(n.runtimes.List()) }

@@ -211,8 +211,8 @@ func isNeighbour(line, domain string) bool {
 	return true
 }
 
-// Resolv returns /etc/resolv.conf for a pod that wants another than the host's, which is in host. ok is false for a pod that
-// has nothing to say about it: there is no cluster DNS here, so every policy but None means the host's resolver.
+// Resolv returns /etc/resolv.conf for a pod on the host's network, where every policy but None means the host's resolver. host is the
+// host's file. ok is false if the pod can use that file as it is.
 func Resolv(pod *corev1.Pod, host []byte) (text []byte, ok bool) {
 	config := pod.Spec.DNSConfig
 	if pod.Spec.DNSPolicy != corev1.DNSNone && config == nil {
@@ -226,6 +226,27 @@ func Resolv(pod *corev1.Pod, host []byte) (text []byte, ok bool) {
 		r.merge(config)
 	}
 	return r.text(), true
+}
+
+// ClusterResolv returns /etc/resolv.conf for a pod on the pod network. host is the host's file.
+//
+// Differs: the policy Default also uses the cluster's nameserver, because the host's is often a loopback address.
+func ClusterResolv(pod *corev1.Pod, host []byte, nameserver, clusterDomain string) []byte {
+	r := parse(host)
+	r.nameservers = []string{nameserver}
+	r.searches = slices.DeleteFunc(r.searches, func(s string) bool { return s == "." })
+	switch pod.Spec.DNSPolicy {
+	case corev1.DNSNone:
+		r = resolver{}
+	case corev1.DNSDefault:
+	default:
+		r.searches = unique(append([]string{pod.Namespace + ".svc." + clusterDomain, "svc." + clusterDomain, clusterDomain}, r.searches...))
+		r.options = []string{"ndots:5"}
+	}
+	if pod.Spec.DNSConfig != nil {
+		r.merge(pod.Spec.DNSConfig)
+	}
+	return r.text()
 }
 
 type resolver struct {

@@ -29,8 +29,11 @@ type Facts struct {
 	Prepared bool
 	// Ended says that no container runs and none will ever again.
 	Ended bool
-	// HostIPs are the node's addresses, first the primary one. Pods share the node's network, so they are PodIPs too.
+	// HostIPs are the node's addresses, first the primary one.
 	HostIPs []string
+	// OwnNetwork means that the pod's addresses are PodIPs, which is empty until they are assigned. Otherwise they are HostIPs.
+	OwnNetwork bool
+	PodIPs     []string
 }
 
 // Stop is a decision from outside a pod that it shall end.

@@ -89,7 +89,7 @@ func Status(f Facts, p Plan) corev1.PodStatus {
 		}
 		status.StartTime = &start
 	}
-	setAddresses(&status, f.HostIPs)
+	setAddresses(&status, f)
 	return status
 }
 
@@ -126,20 +126,24 @@ func setPhase(status *corev1.PodStatus, f Facts, statuses map[string]*corev1.Con
 	}
 }
 
-func setAddresses(status *corev1.PodStatus, hostIPs []string) {
-	if len(hostIPs) == 0 {
+func setAddresses(status *corev1.PodStatus, f Facts) {
+	if len(f.HostIPs) == 0 {
 		return
 	}
-	status.HostIP = hostIPs[0]
-	status.HostIPs = nil
-	for _, ip := range hostIPs {
+	status.HostIP, status.HostIPs = f.HostIPs[0], nil
+	for _, ip := range f.HostIPs {
 		status.HostIPs = append(status.HostIPs, corev1.HostIP{IP: ip})
 	}
-	if status.PodIP == "" {
-		status.PodIP = hostIPs[0]
-		for _, ip := range hostIPs {
-			status.PodIPs = append(status.PodIPs, corev1.PodIP{IP: ip})
-		}
+	podIPs := f.HostIPs
+	if f.OwnNetwork {
+		podIPs = f.PodIPs
+	}
+	if len(podIPs) == 0 {
+		return
+	}
+	status.PodIP, status.PodIPs = podIPs[0], nil
+	for _, ip := range podIPs {
+		status.PodIPs = append(status.PodIPs, corev1.PodIP{IP: ip})
 	}
 }
 

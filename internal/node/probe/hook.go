@@ -4,7 +4,6 @@ package probe
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -13,7 +12,6 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	kubeprobe "k8s.io/kubernetes/pkg/probe"
 	httpprobe "k8s.io/kubernetes/pkg/probe/http"
 )
 
@@ -52,29 +50,20 @@ func (p *Prober) get(ctx context.Context, t Target, action *corev1.HTTPGetAction
 		return err
 	}
 	request = request.WithContext(ctx)
-	err = p.send(request)
+	err = t.send(request)
 	if err != nil && request.URL.Scheme == "https" && strings.Contains(err.Error(), "server gave HTTP response to HTTPS client") {
 		request.URL.Scheme = "http"
 		request.Header.Del("Authorization")
-		err = p.send(request)
+		err = t.send(request)
 	}
 	return err
 }
 
-func (p *Prober) send(request *http.Request) error {
-	response, err := p.hooks.Do(request)
+func (t Target) send(request *http.Request) error {
+	response, err := (&http.Client{Transport: t.transport()}).Do(request)
 	if err != nil {
 		return err
 	}
 	_, err = io.Copy(io.Discard, io.LimitReader(response.Body, maxOutput))
 	return errors.Join(err, response.Body.Close())
-}
-
-// hookTransport asks servers on this machine, whose certificates nobody vouches for, and never through a proxy.
-func hookTransport() *http.Transport {
-	return &http.Transport{
-		TLSClientConfig:   &tls.Config{InsecureSkipVerify: true}, //nolint:gosec // as kubelet does
-		DisableKeepAlives: true,
-		DialContext:       kubeprobe.ProbeDialer().DialContext,
-	}
 }

@@ -8,19 +8,20 @@ package probe
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
+	"strconv"
 	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	kubeprobe "k8s.io/kubernetes/pkg/probe"
-	grpcprobe "k8s.io/kubernetes/pkg/probe/grpc"
 	httpprobe "k8s.io/kubernetes/pkg/probe/http"
-	tcpprobe "k8s.io/kubernetes/pkg/probe/tcp"
 	"k8s.io/utils/clock"
 
 	"github.com/drover-dev/drover/internal/node/env"
@@ -37,22 +38,11 @@ type Exec func(ctx context.Context, containerID string, command []string, out io
 type Prober struct {
 	exec  Exec
 	clock clock.WithTicker
-	http  httpprobe.Prober
-	tcp   tcpprobe.Prober
-	grpc  grpcprobe.Prober
-	hooks *http.Client
 }
 
 // New returns a Prober that runs commands with exec.
 func New(exec Exec, c clock.WithTicker) *Prober {
-	return &Prober{
-		exec:  exec,
-		clock: c,
-		http:  httpprobe.New(false),
-		tcp:   tcpprobe.New(),
-		grpc:  grpcprobe.New(),
-		hooks: &http.Client{Transport: hookTransport()},
-	}
+	return &Prober{exec: exec, clock: c}
 }
 
 // Target is the container that is asked.
@@ -61,6 +51,8 @@ type Target struct {
 	Container *corev1.Container
 	PodIP     string
 	StartedAt time.Time
+	// Dial connects to PodIP. nil dials from the host.
+	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 }
 
 // outcome is what one probe said.
@@ -84,23 +76,16 @@ func (p *Prober) once(ctx context.Context, t Target, probe *corev1.Probe) (outco
 		if reqErr != nil {
 			return outcome{}, reqErr
 		}
-		result, output, err = p.http.Probe(request.WithContext(ctx), timeout)
+		client := &http.Client{Transport: t.transport(), Timeout: timeout, CheckRedirect: httpprobe.RedirectChecker(false)}
+		result, output, err = httpprobe.DoHTTPProbe(request.WithContext(ctx), client)
 	case probe.TCPSocket != nil:
 		port, portErr := kubeprobe.ResolveContainerPort(probe.TCPSocket.Port, t.Container)
 		if portErr != nil {
 			return outcome{}, portErr
 		}
-		host := probe.TCPSocket.Host
-		if host == "" {
-			host = t.PodIP
-		}
-		result, output, err = p.tcp.Probe(host, port, timeout)
+		return t.probeTCP(ctx, net.JoinHostPort(cmp.Or(probe.TCPSocket.Host, t.PodIP), strconv.Itoa(port)), timeout), nil
 	case probe.GRPC != nil:
-		service := ""
-		if probe.GRPC.Service != nil {
-			service = *probe.GRPC.Service
-		}
-		result, output, err = p.grpc.Probe(t.PodIP, service, int(probe.GRPC.Port), timeout, grpcprobe.ProbeOptions{})
+		return t.probeGRPC(ctx, probe.GRPC, timeout)
 	default:
 		return outcome{}, errors.New("missing probe handler")
 	}

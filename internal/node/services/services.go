@@ -73,6 +73,18 @@ func Env(list []Service, ip string) map[string]string {
 	return env
 }
 
+// ClusterEnv returns the kubelet's variables for a Service, with its cluster IP and ports. A Service without a cluster IP has none.
+func ClusterEnv(s *corev1.Service) map[string]string {
+	if s.Spec.ClusterIP == "" || s.Spec.ClusterIP == corev1.ClusterIPNone {
+		return nil
+	}
+	service := Service{Name: s.Name}
+	for _, p := range s.Spec.Ports {
+		service.Ports = append(service.Ports, Port{Name: p.Name, Protocol: string(p.Protocol), Number: p.Port})
+	}
+	return Env([]Service{service}, s.Spec.ClusterIP)
+}
+
 func variable(name string) string { return strings.ToUpper(strings.ReplaceAll(name, "-", "_")) }
 
 // mark ends each line of Hosts.

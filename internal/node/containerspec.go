@@ -68,17 +68,20 @@ func (w *worker) containerSpec(ctx context.Context, pod *corev1.Pod, c *corev1.C
 	if features.UserNamespace {
 		spec.Groups = nil // only one group is mapped, and volumes belong to this user
 	}
+	if spec.HostFilesystem, err = usesHostFilesystem(pod, img); err != nil {
+		return spec, err
+	}
 	if pulled := img.pulled; pulled != nil {
 		spec.Layers, spec.ImageLock, spec.Labels[labelStopSignal] = pulled.Layers, pulled.Lock, pulled.Config.StopSignal
 		spec.Sandbox, spec.Seccomp = sandboxSpec(pod, box.NetNS), n.seccompProfile(pod, c)
-	} else if spec.Hide, err = n.hiddenPaths(ctx, pod); err != nil {
+	} else if spec.Hide, err = n.hiddenPaths(ctx, pod, spec.HostFilesystem); err != nil {
 		return spec, err
 	}
 	host, domain := hostfiles.Name(pod, n.cfg.ClusterDomain)
 	spec.Hostname = hostfiles.KernelName(pod, host, domain, n.machine.Hostname)
 
-	if pod.Spec.HostNetwork {
-		host = n.machine.Hostname
+	if pod.Spec.HostNetwork || spec.HostFilesystem {
+		host, spec.Hostname = n.machine.Hostname, n.machine.Hostname
 	}
 	vars, err := env.Build(ctx, env.Input{
 		Container:  c,
@@ -104,18 +107,18 @@ func (w *worker) containerSpec(ctx context.Context, pod *corev1.Pod, c *corev1.C
 	if err != nil {
 		return spec, err
 	}
-	if features.Isolation != runtime.Full {
-		// The API server gives every pod this one. Nobody who writes a pod asks for it, so it is no reason to refuse the pod.
+	if features.Isolation != runtime.Full || spec.HostFilesystem {
+		// The API server adds this mount to every pod, so it is no reason to reject the pod or to create directories on the host.
 		mounts = slices.DeleteFunc(mounts, func(m volume.Mount) bool { return m.Target == accountPath })
 	}
-	own, err := w.ownMounts(pod, c, img.Image, mounts, id)
-	if err != nil {
-		return spec, err
+	if features.Isolation == runtime.Full {
+		if mounts, err = w.addNodeMounts(mounts, &spec, pod, c, img); err != nil {
+			return spec, err
+		}
 	}
-	mounts = append(mounts, own...)
 	volume.SortMounts(mounts)
 	for _, m := range mounts {
-		spec.Mounts = append(spec.Mounts, runtime.Mount{Source: m.Source, Target: m.Target, ReadOnly: m.ReadOnly})
+		spec.Mounts = append(spec.Mounts, runtime.Mount(m))
 	}
 	return spec, nil
 }
@@ -153,43 +156,37 @@ func (w *worker) serviceEnvOf(pod *corev1.Pod) map[string]string {
 	return vars
 }
 
-// ownMounts are the files that the node itself puts into a container: who the pod is, where its last words go, and its shell. A path that
-// a volume covers is left to the volume.
-//
-// Where containers have no view of their own of the file system there are none: the pod did not ask for them.
-func (w *worker) ownMounts(pod *corev1.Pod, c *corev1.Container, img image.Image, have []volume.Mount, id identity) ([]volume.Mount, error) {
-	n := w.n
-	if w.sandbox.Load().rt.Features().Isolation != runtime.Full {
-		return nil, nil
-	}
-	dir := n.volumes.PodDir(pod.UID)
-	var mounts []volume.Mount
+// addNodeMounts adds the files that the node provides: the termination message, the pod's files in /etc, and a replacement shell. A
+// volume at the same path takes precedence.
+func (w *worker) addNodeMounts(mounts []volume.Mount, spec *runtime.Spec, pod *corev1.Pod, c *corev1.Container, img containerImage) ([]volume.Mount, error) {
 	add := func(source, target string, readOnly bool) {
-		taken := slices.ContainsFunc(have, func(m volume.Mount) bool { return m.Target == target })
-		if !taken {
+		if !slices.ContainsFunc(mounts, func(m volume.Mount) bool { return m.Target == target }) {
 			mounts = append(mounts, volume.Mount{Source: source, Target: target, ReadOnly: readOnly})
 		}
 	}
+	if c.TerminationMessagePath != "" {
+		path := logs.MessagePath(spec.LogPath)
+		if err := touch(path, 0o666); err != nil {
+			return nil, fmt.Errorf("creating the termination message file: %w", err)
+		}
+		add(path, filepath.Join("/", c.TerminationMessagePath), false)
+	}
+	if spec.HostFilesystem { // a backup of /etc must get the host's files
+		if _, err := os.Stat(syslogSocket); err == nil {
+			add(syslogSocket, syslogSocket, false)
+		}
+		return mounts, nil
+	}
+	dir := w.n.volumes.PodDir(pod.UID)
 	add(filepath.Join(dir, hostsFile), "/etc/hosts", false)
 	add(filepath.Join(dir, hostnameFile), "/etc/hostname", false)
-	if resolv := filepath.Join(dir, resolvFile); w.hasResolvConf(pod) {
-		add(resolv, "/etc/resolv.conf", false)
+	if w.hasResolvConf(pod) {
+		add(filepath.Join(dir, resolvFile), "/etc/resolv.conf", false)
 	}
 	if img.Shell != "" && img.Root == "" {
-		if target := n.accounts.shell(img.Shell); target != "" {
+		if target := w.n.accounts.shell(img.Shell); target != "" {
 			add(img.Shell, target, true)
 		}
-	}
-	if c.TerminationMessagePath != "" {
-		path := logs.MessagePath(logs.Path(logs.PodDir(n.logDir, pod), c.Name, id.attempt))
-		if err := touch(path, 0o666); err != nil {
-			return nil, fmt.Errorf("making the file for the termination message: %w", err)
-		}
-		target := c.TerminationMessagePath
-		if !filepath.IsAbs(target) {
-			target = "/" + target
-		}
-		add(path, filepath.Clean(target), false)
 	}
 	return mounts, nil
 }

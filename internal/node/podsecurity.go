@@ -18,6 +18,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/drover-dev/drover/internal/core/podstate"
 	"github.com/drover-dev/drover/internal/node/runtime"
 )
 
@@ -26,11 +27,13 @@ const enforceLabel = "pod-security.kubernetes.io/enforce"
 
 // hiddenPaths returns the host paths to hide from a host-runtime container because its namespace enforces the baseline or restricted
 // level. Those levels forbid hostPath volumes, which would be pointless if the pod could read the host's files anyway.
-func (n *Node) hiddenPaths(ctx context.Context, pod *corev1.Pod) ([]string, error) {
+func (n *Node) hiddenPaths(ctx context.Context, pod *corev1.Pod, hostFilesystem bool) ([]string, error) {
 	level, err := n.enforcedLevel(ctx, pod.Namespace)
 	switch {
 	case err != nil || level == "" || level == "privileged":
 		return nil, err
+	case hostFilesystem: // admission checks new pods, but annotations can change
+		return nil, fmt.Errorf("namespace %q enforces Pod Security level %q, which forbids the annotation %s", pod.Namespace, level, podstate.HostFilesystemAnnotation)
 	case n.cfg.Runtime == runtime.OCI && pod.Spec.RuntimeClassName != nil:
 		// Admission rejects the class "host" by name. This covers other classes with its handler.
 		return nil, fmt.Errorf("namespace %q enforces Pod Security level %q, which forbids the host runtime; remove spec.runtimeClassName", pod.Namespace, level)

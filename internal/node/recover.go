@@ -53,8 +53,9 @@ func (n *Node) recoverContainers(w *worker, found []runtime.Status) {
 		if err != nil || spec == nil {
 			continue
 		}
-		attempts[id.container] = append(attempts[id.container], n.attempt(w.pod, spec, id, status))
-		n.reportDroppedOutput(w.pod, id.container, status)
+		attempt := n.attempt(w.pod, spec, id, status)
+		w.reportExit(w.pod, id.container, status, &attempt)
+		attempts[id.container] = append(attempts[id.container], attempt)
 		images[id.container], users[id.container] = id.image, userOf(status.Spec)
 	}
 	if w.ownNetwork && len(found) > 0 { // probes need the address at once

@@ -16,6 +16,7 @@ import (
 	"k8s.io/component-helpers/node/util/sysctl"
 	"k8s.io/utils/ptr"
 
+	"github.com/drover-dev/drover/internal/core/podstate"
 	"github.com/drover-dev/drover/internal/node/network"
 	"github.com/drover-dev/drover/internal/node/runtime"
 )
@@ -33,7 +34,11 @@ type sandbox struct {
 // the default runtime. found are the pod's existing containers, which keep it in their runtime even if the default has changed.
 func (n *Node) runtimeOf(ctx context.Context, pod *corev1.Pod, found []runtime.Status) (name string, known bool, err error) {
 	isBuiltIn := func(name string) bool { return name == runtime.Host || name == runtime.OCI }
-	switch name = ptr.Deref(pod.Spec.RuntimeClassName, n.cfg.Runtime); {
+	standard := n.cfg.Runtime
+	if onHost, _ := podstate.UsesHostFilesystem(pod.Annotations); onHost { // containerSpec reports a bad value
+		standard = runtime.Host
+	}
+	switch name = ptr.Deref(pod.Spec.RuntimeClassName, standard); {
 	case len(found) > 0 && found[0].Spec.Sandbox.ID != "":
 		return runtime.OCI, true, nil
 	case len(found) > 0:
@@ -46,11 +51,11 @@ func (n *Node) runtimeOf(ctx context.Context, pod *corev1.Pod, found []runtime.S
 	class, err := n.client.NodeV1().RuntimeClasses().Get(ctx, name, metav1.GetOptions{})
 	switch {
 	case err != nil:
-		return n.cfg.Runtime, false, fmt.Errorf("reading RuntimeClass %q: %w", name, err)
+		return standard, false, fmt.Errorf("reading RuntimeClass %q: %w", name, err)
 	case isBuiltIn(class.Handler):
 		return class.Handler, true, nil
 	}
-	return n.cfg.Runtime, false, nil
+	return standard, false, nil
 }
 
 // createSandbox opens the pod's runtime and connects the pod to its network. It can be repeated.

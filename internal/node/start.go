@@ -134,6 +134,7 @@ func (w *worker) running(ctx context.Context, pod *corev1.Pod, spec *corev1.Cont
 	c := w.containers[spec.Name]
 	older := c.Attempts
 	c.Attempts = append([]podlife.Attempt{w.n.attempt(pod, spec, id, status)}, c.Attempts...)
+	w.reportExit(pod, spec.Name, status, c.Latest())
 	c.Waiting, c.tries = nil, retry{}
 	c.Stopping, c.Starting = false, hook
 	c.Startup, c.Liveness, c.Readiness = podlife.Unknown, podlife.Unknown, podlife.Unknown
@@ -321,10 +322,6 @@ func (w *worker) ended(name, id string) {
 			w.n.log.Error("A container has lost its labels", "pod", podKey(pod), "container", name, "err", err)
 		}
 		over = w.n.attempt(pod, spec, labels, status)
-		w.n.reportDroppedOutput(pod, name, status)
-		if over.ExitCode == notFoundExitCode && w.runtime == runtime.Host {
-			w.n.events.container(pod, name, corev1.EventTypeWarning, "Failed", "Exit code 127 usually means that a program was not found: "+w.n.missingProgramHint())
-		}
 	} else {
 		over = podlife.Attempt{State: podlife.Lost, FinishedAt: w.n.clock.Now(), Message: "The runtime knows nothing of this container any more"}
 	}
@@ -341,9 +338,23 @@ func (w *worker) ended(name, id string) {
 		if over.StartedAt.IsZero() {
 			over.StartedAt = a.StartedAt
 		}
+		if a.State == podlife.Running {
+			w.reportExit(pod, name, status, &over)
+		}
 		*a = over
 	}
 	c.Stopping = false
+}
+
+// reportExit emits events about what an attempt has lost or lacked, if it has exited.
+func (w *worker) reportExit(pod *corev1.Pod, name string, status runtime.Status, a *podlife.Attempt) {
+	w.n.reportDroppedOutput(pod, name, status)
+	if a.Discarded != "" {
+		w.n.events.container(pod, name, corev1.EventTypeWarning, podlife.ReasonWritesDiscarded, a.Discarded)
+	}
+	if a.ExitCode == notFoundExitCode && w.runtime == runtime.Host && !status.Spec.HostFilesystem {
+		w.n.events.container(pod, name, corev1.EventTypeWarning, "Failed", "Exit code 127 usually means that a program was not found: "+w.n.missingProgramHint())
+	}
 }
 
 // probeLocked begins the probes of the newest attempt of a container.
@@ -429,6 +440,7 @@ func (n *Node) attempt(pod *corev1.Pod, c *corev1.Container, id identity, status
 			a.Reason = podlife.ReasonError
 		}
 		a.Message = n.terminationMessage(pod, c, id, a.ExitCode)
+		a.Discarded = n.discardedWrites(c.Name, &status.Spec)
 	case runtime.Lost:
 		a.State = podlife.Lost
 		a.FinishedAt = n.clock.Now()

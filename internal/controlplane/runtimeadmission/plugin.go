@@ -2,8 +2,8 @@
 
 // Package runtimeadmission is the standalone API server's admission plugin for the node's runtimes.
 //
-// In an OCI cluster it keeps the host runtime out of namespaces that enforce Pod Security. It also warns when a Job's pods appear to
-// need separate addresses, which the host runtime does not provide.
+// In namespaces that enforce Pod Security it rejects pods on the host's file system, and in an OCI cluster all host-runtime pods. It also
+// warns when a Job's pods appear to need separate addresses, which the host runtime does not provide.
 package runtimeadmission
 
 import (
@@ -25,6 +25,7 @@ import (
 	"k8s.io/kubernetes/pkg/apis/core"
 	"k8s.io/utils/ptr"
 
+	"github.com/drover-dev/drover/internal/core/podstate"
 	"github.com/drover-dev/drover/internal/node/runtime"
 )
 
@@ -89,7 +90,15 @@ func (p *plugin) Validate(ctx context.Context, a admission.Attributes, _ admissi
 }
 
 func (p *plugin) validatePod(ctx context.Context, a admission.Attributes, pod *core.Pod) error {
-	if p.defaultRuntime != runtime.OCI || !p.usesHost(ptr.Deref(pod.Spec.RuntimeClassName, "")) {
+	var forbidden string
+	switch onHost, err := podstate.UsesHostFilesystem(pod.Annotations); {
+	case err != nil:
+		return admission.NewForbidden(a, err)
+	case onHost:
+		forbidden = "the annotation " + podstate.HostFilesystemAnnotation
+	case p.defaultRuntime == runtime.OCI && p.usesHost(ptr.Deref(pod.Spec.RuntimeClassName, "")):
+		forbidden = "the host runtime; remove spec.runtimeClassName"
+	default:
 		return nil
 	}
 	namespace, err := p.client.CoreV1().Namespaces().Get(ctx, a.GetNamespace(), metav1.GetOptions{})
@@ -98,7 +107,7 @@ func (p *plugin) validatePod(ctx context.Context, a admission.Attributes, pod *c
 	}
 	if level := namespace.Labels["pod-security.kubernetes.io/enforce"]; level != "" && level != "privileged" {
 		return admission.NewForbidden(a, fmt.Errorf(
-			"namespace %q enforces Pod Security level %q, which forbids the host runtime; remove spec.runtimeClassName", namespace.Name, level))
+			"namespace %q enforces Pod Security level %q, which forbids %s", namespace.Name, level, forbidden))
 	}
 	return nil
 }

@@ -9,6 +9,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/drover-dev/drover/internal/core/podstate"
 )
 
 // Reasons of pod conditions, letter for letter those of kubelet.
@@ -48,6 +50,12 @@ func conditions(f Facts, plan Plan, statuses map[string]*corev1.ContainerStatus,
 			Message: f.Stop.Message, ObservedGeneration: f.Pod.Generation, LastTransitionTime: timestamp(f.Now),
 		})
 	}
+	if message := discardedWrites(f); message != "" && find(list, podstate.WritesDiscarded) == nil {
+		list = append(list, corev1.PodCondition{
+			Type: podstate.WritesDiscarded, Status: corev1.ConditionTrue, Reason: ReasonWritesDiscarded,
+			Message: message, ObservedGeneration: f.Pod.Generation, LastTransitionTime: timestamp(f.Now),
+		})
+	}
 	foreign := list
 	ready := containersReady(&f.Pod.Spec, statuses, phase)
 	own := []corev1.PodCondition{
@@ -69,6 +77,19 @@ func conditions(f Facts, plan Plan, statuses map[string]*corev1.ContainerStatus,
 		list = append(list, c)
 	}
 	return list
+}
+
+// ReasonWritesDiscarded is the reason of the event and the condition about changes outside a pod's volumes.
+const ReasonWritesDiscarded = "WritesDiscarded"
+
+// discardedWrites returns one of the attempts' messages, independent of map order.
+func discardedWrites(f Facts) (message string) {
+	for _, c := range f.Containers {
+		for i := range c.Attempts {
+			message = max(message, c.Attempts[i].Discarded)
+		}
+	}
+	return message
 }
 
 func find(list []corev1.PodCondition, t corev1.PodConditionType) *corev1.PodCondition {

@@ -112,6 +112,8 @@ type Attempt struct {
 
 	// BackOff is how long the next attempt waits after the end of this one, unless this one ran for long.
 	BackOff time.Duration
+	// Discarded describes changes to files that were lost when the attempt exited, or is "".
+	Discarded string
 }
 
 // Waiting says why a container does not run, in the words of its status.

@@ -57,6 +57,13 @@ type Sandboxer interface {
 	RemoveSandbox(ctx context.Context, id string) error
 }
 
+// ChangeLister is a Runtime whose containers appear to write to the host's files, while their changes are private.
+type ChangeLister interface {
+	// Changes returns up to limit files that a container has created, modified or deleted outside its mounts. It leaves out the files
+	// and directories for which skip returns true.
+	Changes(id string, limit int, skip func(path string) bool) []string
+}
+
 // State is the lifecycle state of a container.
 type State string
 

@@ -59,6 +59,8 @@ type Spec struct {
 
 	// Root is a directory that serves as the container's root; "" means the host's file system.
 	Root string `json:"root,omitempty"`
+	// HostFilesystem uses the host's real files instead of an overlay, so that writes persist and locks and sockets are shared.
+	HostFilesystem bool `json:"hostFilesystem,omitempty"`
 	// Hide lists host files and directories that appear empty in the container.
 	Hide []string `json:"hide,omitempty"`
 

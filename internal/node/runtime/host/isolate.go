@@ -51,7 +51,12 @@ func (r *Runtime) isolate(p *plan, c *container) error {
 	if c.rec.UserNamespace {
 		r.mapIDs(p, s)
 	}
-	p.setup.Do("keeping mounts private", unix.SYS_MOUNT, zero, p.str("/"), zero, num(unix.MS_REC|unix.MS_PRIVATE), zero)
+	c.rec.Writable = map[string]string{}
+	propagation := unix.MS_PRIVATE
+	if s.HostFilesystem {
+		propagation = unix.MS_SLAVE // the host's automounts must appear
+	}
+	p.setup.Do("keeping mounts private", unix.SYS_MOUNT, zero, p.str("/"), zero, num(unix.MS_REC|propagation), zero)
 
 	// What is the host's has to be taken hold of before the root changes.
 	sys := p.clone("/sys", "/sys", true)
@@ -60,7 +65,7 @@ func (r *Runtime) isolate(p *plan, c *container) error {
 	if s.HostPID {
 		proc = p.clone("/proc", "/proc", true)
 	}
-	if s.HostIPC {
+	if s.HostIPC || s.HostFilesystem {
 		shm = p.clone("/dev/shm", "/dev/shm", false)
 		p.restrict("/dev/shm", shm, unix.MOUNT_ATTR_NODEV)
 	}
@@ -220,7 +225,7 @@ func (p *plan) mountDev(s *runtime.Spec, nodes []int, shm int, userNamespace boo
 		options += ",gid=5"
 	}
 	p.mount("/dev/pts", "devpts", "/dev/pts", unix.MS_NOSUID|unix.MS_NOEXEC, options)
-	if s.HostIPC {
+	if s.HostIPC || s.HostFilesystem {
 		p.move("/dev/shm", shm, "/dev/shm")
 		return
 	}

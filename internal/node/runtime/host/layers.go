@@ -51,6 +51,10 @@ func (r *Runtime) makeRoot(p *plan, c *container) (writable []string) {
 	s := &c.rec.Spec
 	layers, reading := r.hostLayers(c.rec.UserNamespace)
 	c.layersOf = reading
+	if s.HostFilesystem {
+		p.bindHostRoot(s, r.rootPoint)
+		return nil
+	}
 	if s.Root != "" {
 		p.overlay(c, s.Root, r.placesFor(c, "/"), r.rootPoint, "")
 		for _, dir := range []string{"/proc", "/sys", "/dev"} {
@@ -71,6 +75,7 @@ func (r *Runtime) makeRoot(p *plan, c *container) (writable []string) {
 				p.setup.Do("making "+l.path, unix.SYS_MKDIRAT, cwd, p.str(target), num(0o755)).Ignore(uintptr(unix.EEXIST))
 			}
 			p.overlay(c, l.path, r.placesFor(c, l.path), target, suffix)
+			c.rec.Writable[upperDir+suffix] = l.path
 			writable = append(writable, l.path)
 		case bound:
 			p.bind(l, target, c.rec.UserNamespace)
@@ -84,6 +89,18 @@ func (r *Runtime) makeRoot(p *plan, c *container) (writable []string) {
 		}
 	}
 	return writable
+}
+
+// bindHostRoot mounts the host's real file systems at target.
+func (p *plan) bindHostRoot(s *runtime.Spec, target string) {
+	root := p.clone("/", "/", true)
+	if !s.Privileged {
+		p.restrict("/", root, unix.MOUNT_ATTR_NODEV)
+	}
+	if s.ReadOnlyRoot {
+		p.readOnly("/", root)
+	}
+	p.move("/", root, target)
 }
 
 // makePlaces makes the layer that has Config.Places. Every user of a container can get at them.

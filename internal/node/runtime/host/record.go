@@ -46,6 +46,10 @@ type record struct {
 	Isolation     runtime.Isolation `json:"isolation"`
 	UserNamespace bool              `json:"userNamespace,omitempty"`
 	Cgroup        cgroup            `json:"cgroup"`
+	// Writable maps the directories in the scratch directory that take changes to their paths in the container.
+	Writable map[string]string `json:"writable,omitempty"`
+	// MountPoints are the files that may have been created only to mount something on them.
+	MountPoints []string `json:"mountPoints,omitempty"`
 }
 
 // pidNamespace tells whether the container has one of its own: then nothing of it outlives its init.

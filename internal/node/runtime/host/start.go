@@ -105,9 +105,6 @@ func (r *Runtime) start(ctx context.Context, c *container) error {
 	if err := os.Mkdir(c.dir, 0o700); err != nil {
 		return fmt.Errorf("making a folder: %w", err)
 	}
-	if err := writeRecord(c.dir, &c.rec); err != nil {
-		return err
-	}
 	if s.LogPath != "" {
 		if err := os.MkdirAll(filepath.Dir(s.LogPath), 0o755); err != nil {
 			return fmt.Errorf("making the log's directory: %w", err)
@@ -126,6 +123,9 @@ func (r *Runtime) start(ctx context.Context, c *container) error {
 	}
 	p, err := r.containerPlan(c)
 	if err != nil {
+		return err
+	}
+	if err := writeRecord(c.dir, &c.rec); err != nil {
 		return err
 	}
 	return r.launch(ctx, c, p)

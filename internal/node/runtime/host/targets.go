@@ -151,7 +151,11 @@ func (v *view) Readlink(path string) (string, error) {
 func (p *plan) cloneTargets(targets []target, c *container) {
 	for i := range targets {
 		t := &targets[i]
+		if !t.isDir && !t.cover {
+			c.rec.MountPoints = append(c.rec.MountPoints, t.Target)
+		}
 		if t.like != nil {
+			c.rec.Writable[filepath.Base(t.Source)] = t.Target
 			p.setup.Do("hiding "+t.Target, unix.SYS_MKDIRAT, cwd, p.str(t.Source), spawner.N(t.like.Mode&0o7777))
 			if !c.rec.UserNamespace {
 				p.setup.Do("hiding "+t.Target, unix.SYS_FCHOWNAT, cwd, p.str(t.Source), spawner.N(t.like.Uid), spawner.N(t.like.Gid), zero).

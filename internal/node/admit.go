@@ -15,8 +15,8 @@ import (
 	"github.com/drover-dev/drover/internal/node/podlife"
 )
 
-// lookAgain is how long the node may wait, and everything with it, for its own object.
-const lookAgain = 2 * time.Second
+// nodeLookupTimeout is how long the node may wait, and everything with it, for its own object.
+const nodeLookupTimeout = 2 * time.Second
 
 // reject emits an event and returns the decision that fails a pod without starting it.
 func (n *Node) reject(pod *corev1.Pod, reason, message string) *podlife.Stop {
@@ -31,7 +31,7 @@ func (n *Node) admitLocked(ctx context.Context, pod *corev1.Pod) *podlife.Stop {
 	}
 	if n.node != nil && !matches(pod, n.node) {
 		// The scheduler may know of a label that is new.
-		ctx, cancel := context.WithTimeout(ctx, lookAgain)
+		ctx, cancel := context.WithTimeout(ctx, nodeLookupTimeout)
 		defer cancel()
 		if node, err := n.client.CoreV1().Nodes().Get(ctx, n.cfg.Name, metav1.GetOptions{}); err == nil {
 			n.node = node

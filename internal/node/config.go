@@ -187,7 +187,7 @@ func (c Config) Validate() error {
 	}
 	for _, ip := range c.IPs {
 		if net.ParseIP(ip) == nil {
-			bad("%q is no IP address", ip)
+			bad("%q is not an IP address", ip)
 		}
 	}
 	if c.Bind != "" {
@@ -204,7 +204,7 @@ func (c Config) Validate() error {
 		bad("runtime %q: must be %q or %q", c.Runtime, runtime.Host, runtime.OCI)
 	}
 	if len(c.APIClients) == 0 {
-		bad("nobody may use the node's API: API clients are missing")
+		bad("APIClients is required")
 	}
 	if c.MaxPods < 0 || c.StartConcurrency < 0 || c.LogMaxBytes < 0 || c.LogMaxFiles < 0 || c.LogTotalBytes < 0 {
 		bad("max pods, start concurrency and log limits must not be negative")

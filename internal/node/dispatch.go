@@ -60,7 +60,7 @@ func (n *Node) dispatch(ctx context.Context, pod *corev1.Pod) (w *worker, finish
 		delete(n.finished, pod.UID)
 	}
 	if !podlife.IsTerminal(pod.Status.Phase) {
-		n.takeOnLocked(ctx, pod)
+		n.startWorkerLocked(ctx, pod)
 		return nil, false
 	}
 	if pod.DeletionTimestamp == nil || n.deleting[pod.UID] {
@@ -73,7 +73,7 @@ func (n *Node) dispatch(ctx context.Context, pod *corev1.Pod) (w *worker, finish
 // survive keeps a pod that nobody has thought of from taking the node down.
 func (n *Node) survive(pod *corev1.Pod) {
 	if p := recover(); p != nil {
-		n.log.Error("Handling a pod failed", "pod", podKey(pod), "err", p, "stack", string(debug.Stack()))
+		n.log.Error("Panic while handling a pod event", "pod", podKey(pod), "err", p, "stack", string(debug.Stack()))
 	}
 }
 
@@ -98,8 +98,8 @@ func (n *Node) lost(ctx context.Context, obj any) {
 	n.removeLogs(pod)
 }
 
-// takeOnLocked makes a worker for a pod and lets it run.
-func (n *Node) takeOnLocked(ctx context.Context, pod *corev1.Pod) {
+// startWorkerLocked makes a worker for a pod and lets it run.
+func (n *Node) startWorkerLocked(ctx context.Context, pod *corev1.Pod) {
 	found := n.found[pod.UID]
 	delete(n.found, pod.UID)
 	runtimeName, knownClass, err := n.runtimeOf(ctx, pod, found)

@@ -47,8 +47,8 @@ func (w *worker) ordinary(pod *corev1.Pod, name, reason, message string) {
 	w.poke()
 }
 
-// tellRoutineLocked sends the events whose time has come. A pod that has failed will be looked at, so its events do not wait.
-func (w *worker) tellRoutineLocked(now time.Time, failed bool, at *earliest) {
+// flushRoutineEventsLocked sends the events whose time has come. A pod that has failed will be looked at, so its events do not wait.
+func (w *worker) flushRoutineEventsLocked(now time.Time, failed bool, at *earliest) {
 	if len(w.routine.events) == 0 {
 		return
 	}

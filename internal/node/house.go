@@ -4,8 +4,8 @@ package node
 
 import "context"
 
-// keepHouse measures from time to time what the machine has left and what pods use of it.
-func (n *Node) keepHouse(ctx context.Context) {
+// runHousekeeping measures from time to time what the machine has left and what pods use of it.
+func (n *Node) runHousekeeping(ctx context.Context) {
 	ticker := n.clock.NewTicker(n.cfg.Housekeeping)
 	defer ticker.Stop()
 	reported, swept := n.clock.Now(), n.clock.Now()
@@ -19,7 +19,7 @@ func (n *Node) keepHouse(ctx context.Context) {
 		now := n.clock.Now()
 		always := now.Sub(reported) >= n.cfg.StatusReport
 		if err := n.reportStatus(ctx, always); err != nil && ctx.Err() == nil {
-			n.log.Warn("Reporting the node's status did not work", "err", err)
+			n.log.Warn("Failed to report the node's status", "err", err)
 		} else if always {
 			reported = now
 		}

@@ -173,7 +173,7 @@ func (n *neighbours) update(domain string) {
 		err := updateHosts(n.path(m.uid), func(text []byte) hostfiles.Patch { return hostfiles.UpdateNeighbours(text, domain, lines) })
 		m.file.Unlock()
 		if err != nil && !errors.Is(err, fs.ErrNotExist) { // its pod has ended
-			n.log.Warn("Telling a pod of others in its subdomain did not work", "uid", m.uid, "err", err)
+			n.log.Warn("Failed to update the subdomain in a pod's hosts file", "uid", m.uid, "err", err)
 		}
 	}
 }

@@ -63,8 +63,8 @@ type Node struct {
 	retained        *retain.Store
 	neighbours      *neighbours
 	services        *serviceNames
-	prepares        *tickets
-	starts          *tickets
+	prepares        *semaphore
+	starts          *semaphore
 	queued          atomic.Int64 // when pods were last seen to queue up, in Unix nanoseconds
 	informer        cache.SharedIndexInformer
 	namespaces      cache.SharedIndexInformer
@@ -105,8 +105,8 @@ func New(cfg Config, client kubernetes.Interface, rt *runtime.Mux, serving *tls.
 		features:      standard.Features(),
 		serviceEnv:    serviceEnv(cfg.APIServer),
 		images:        append(append(image.Table(nil), cfg.Images...), image.Defaults()...),
-		prepares:      newTickets(cfg.StartConcurrency),
-		starts:        newTickets(cfg.StartConcurrency),
+		prepares:      newSemaphore(cfg.StartConcurrency),
+		starts:        newSemaphore(cfg.StartConcurrency),
 		ready:         make(chan struct{}),
 		statusChanged: make(chan struct{}, 1),
 		workers:       map[types.UID]*worker{},
@@ -115,7 +115,7 @@ func New(cfg Config, client kubernetes.Interface, rt *runtime.Mux, serving *tls.
 	}
 	for _, dir := range []string{cfg.Dir, n.podsDir, n.logDir, cfg.FilesDir} {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
-			return nil, fmt.Errorf("making the node's directory: %w", err)
+			return nil, fmt.Errorf("creating the node's directory: %w", err)
 		}
 	}
 	if n.machine, err = machine.Measure(cfg.Dir); err != nil {
@@ -217,7 +217,7 @@ func (n *Node) Run(ctx context.Context) error {
 	close(n.ready)
 	n.log.Info("Node is ready", "api", n.address(), "pods", len(n.informer.GetStore().List()))
 	n.tasks.Go(func() { n.renewLease(ctx) })
-	n.tasks.Go(func() { n.keepHouse(ctx) })
+	n.tasks.Go(func() { n.runHousekeeping(ctx) })
 	<-ctx.Done()
 	return nil
 }

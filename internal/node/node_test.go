@@ -749,7 +749,7 @@ func TestConfigValidateNamesEveryProblem(t *testing.T) {
 	if err == nil {
 		t.Fatal("no error")
 	}
-	for _, want := range []string{`name "No Name"`, `dir "" is not absolute`, `"x" is no IP address`, "bind:", "API server:", "API clients are missing", "must not be negative"} {
+	for _, want := range []string{`name "No Name"`, `dir "" is not absolute`, `"x" is not an IP address`, "bind:", "API server:", "API clients are missing", "must not be negative"} {
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("%q is not in:\n%v", want, err)
 		}

@@ -59,12 +59,12 @@ func (w *worker) prepare(ctx context.Context) {
 	w.prepareTries.after(now, backOff)
 	// An object that is missing now is waited for, rather than only asked for again.
 	w.live.begin(w, pod)
-	w.tellMountLocked(pod, err)
-	w.n.log.Debug("Preparing a pod did not work", "pod", podKey(pod), "err", err, "again", w.prepareTries.last)
+	w.reportMountErrorsLocked(pod, err)
+	w.n.log.Debug("Failed to prepare a pod", "pod", podKey(pod), "err", err, "retryAfter", w.prepareTries.last)
 }
 
-// tellMountLocked sends an event for each volume that is not as it should be, unless that was told a short while ago.
-func (w *worker) tellMountLocked(pod *corev1.Pod, err error) {
+// reportMountErrorsLocked sends an event for each volume that is not as it should be, unless that was told a short while ago.
+func (w *worker) reportMountErrorsLocked(pod *corev1.Pod, err error) {
 	now := w.n.clock.Now()
 	if now.Before(w.mountEvent.next) {
 		return
@@ -131,7 +131,7 @@ func (w *worker) refreshLocked(ctx context.Context, now time.Time, at *earliest)
 		at.add(w.live.tries.next)
 	default:
 		w.live.refreshing, w.live.stale = true, false
-		w.goBusy(func() { w.refresh(ctx) })
+		w.runAsync(func() { w.refresh(ctx) })
 	}
 }
 
@@ -158,8 +158,8 @@ func (w *worker) refresh(ctx context.Context) {
 	}
 	w.live.stale = true
 	w.live.tries.after(w.n.clock.Now(), w.n.cfg.RetryBackOff)
-	w.tellMountLocked(pod, err)
-	w.n.log.Debug("Bringing the volumes of a pod up to date did not work", "pod", podKey(pod), "err", err, "again", w.live.tries.last)
+	w.reportMountErrorsLocked(pod, err)
+	w.n.log.Debug("Failed to update the volumes of a pod", "pod", podKey(pod), "err", err, "retryAfter", w.live.tries.last)
 }
 
 // begin watches the objects that the pod's volumes mirror. The caller holds the worker's lock.
@@ -221,16 +221,16 @@ func downwardChanged(before, after *corev1.Pod) bool {
 	return !maps.Equal(before.Labels, after.Labels) || !maps.Equal(before.Annotations, after.Annotations)
 }
 
-// tickets bound how much of one kind is under way, so that a burst of pods does not slow every one of them down.
-type tickets struct {
+// semaphore limits concurrent operations, so that a burst of pods does not slow every one of them down.
+type semaphore struct {
 	free    chan struct{}
 	waiting atomic.Int64
 }
 
-func newTickets(n int) *tickets { return &tickets{free: make(chan struct{}, n)} }
+func newSemaphore(n int) *semaphore { return &semaphore{free: make(chan struct{}, n)} }
 
-// take waits for a ticket; release gives it back and may be called more than once.
-func (t *tickets) take(ctx context.Context) (release func(), err error) {
+// take waits for a slot; release gives it back and may be called more than once.
+func (t *semaphore) take(ctx context.Context) (release func(), err error) {
 	t.waiting.Add(1)
 	defer t.waiting.Add(-1)
 	select {

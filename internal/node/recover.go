@@ -99,7 +99,7 @@ func (n *Node) clearOrphans(ctx context.Context) {
 func (n *Node) clearPod(ctx context.Context, uid types.UID, statuses []runtime.Status) {
 	if gone, err := n.confirmGone(ctx, uid, statuses); err != nil || !gone {
 		if err != nil && ctx.Err() == nil {
-			n.log.Warn("Containers of an unknown pod are left alone", "uid", uid, "err", err)
+			n.log.Warn("Keeping containers whose pod could not be looked up", "uid", uid, "err", err)
 		}
 		return
 	}
@@ -108,14 +108,14 @@ func (n *Node) clearPod(ctx context.Context, uid types.UID, statuses []runtime.S
 		all.Go(func() {
 			id := status.Spec.ID
 			if status.State == runtime.Running {
-				n.log.Info("Ending a container whose pod is gone", "id", id)
+				n.log.Info("Stopping a container whose pod was deleted", "id", id)
 				n.endOrphan(ctx, status)
 			}
 			if ctx.Err() != nil {
 				return
 			}
 			if err := n.rt.For(id).Remove(ctx, id); err != nil && !errors.Is(err, runtime.ErrNotFound) {
-				n.log.Warn("Removing a container did not work", "id", id, "err", err)
+				n.log.Warn("Failed to remove a container", "id", id, "err", err)
 			}
 		})
 	}
@@ -123,7 +123,7 @@ func (n *Node) clearPod(ctx context.Context, uid types.UID, statuses []runtime.S
 	if ctx.Err() == nil {
 		n.removeSandbox(ctx, uid)
 		if err := n.volumes.Cleanup(uid); err != nil {
-			n.log.Warn("Removing the files of a pod did not work", "uid", uid, "err", err)
+			n.log.Warn("Failed to remove the files of a pod", "uid", uid, "err", err)
 		}
 	}
 }
@@ -140,7 +140,7 @@ func (n *Node) confirmGone(ctx context.Context, uid types.UID, statuses []runtim
 	case apierrors.IsNotFound(err):
 		return true, nil
 	case err != nil:
-		return false, fmt.Errorf("asking for pod %s/%s: %w", id.namespace, id.name, err)
+		return false, fmt.Errorf("getting pod %s/%s: %w", id.namespace, id.name, err)
 	}
 	return pod.UID != uid || podlife.IsTerminal(pod.Status.Phase) || pod.Spec.NodeName != n.cfg.Name, nil
 }
@@ -155,7 +155,7 @@ func (n *Node) endOrphan(ctx context.Context, status runtime.Status) {
 	sig := parseSignal(status.Spec.Labels[labelStopSignal])
 	for {
 		if err := n.rt.For(id).Signal(id, sig); err != nil && !errors.Is(err, runtime.ErrNotRunning) {
-			n.log.Warn("Sending a signal did not work", "id", id, "err", err)
+			n.log.Warn("Failed to send a signal", "id", id, "err", err)
 		}
 		timer := n.clock.NewTimer(grace)
 		select {
@@ -175,7 +175,7 @@ func (n *Node) endOrphan(ctx context.Context, status runtime.Status) {
 func (n *Node) sweepFiles(ctx context.Context) {
 	uids, err := n.volumes.Pods()
 	if err != nil {
-		n.log.Warn("Looking for directories of pods did not work", "err", err)
+		n.log.Warn("Failed to list pod directories", "err", err)
 	}
 	if n.cfg.Network != nil {
 		uids = slices.AppendSeq(uids, maps.Keys(n.cfg.Network.Pods()))
@@ -189,7 +189,7 @@ func (n *Node) sweepFiles(ctx context.Context) {
 		}
 		n.removeSandbox(ctx, uid)
 		if err := n.volumes.Cleanup(uid); err != nil {
-			n.log.Warn("Removing the files of a pod did not work", "uid", uid, "err", err)
+			n.log.Warn("Failed to remove the files of a pod", "uid", uid, "err", err)
 		}
 	}
 	n.sweepLogs()
@@ -198,7 +198,7 @@ func (n *Node) sweepFiles(ctx context.Context) {
 func (n *Node) sweepLogs() {
 	entries, err := os.ReadDir(n.logDir)
 	if err != nil {
-		n.log.Warn("Looking for logs did not work", "err", err)
+		n.log.Warn("Failed to list log directories", "err", err)
 		return
 	}
 	// Pods are listed after the directories, so that a pod created in between keeps its logs.
@@ -213,7 +213,7 @@ func (n *Node) sweepLogs() {
 			continue
 		}
 		if err := fstree.Remove(filepath.Join(n.logDir, e.Name())); err != nil {
-			n.log.Warn("Removing the logs of a pod did not work", "err", err)
+			n.log.Warn("Failed to remove the logs of a pod", "err", err)
 		}
 	}
 }

@@ -49,7 +49,7 @@ func (n *Node) register(ctx context.Context) error {
 			return err // it will not get better
 		}
 		tries.after(n.clock.Now(), n.cfg.RetryBackOff)
-		n.log.Warn("Registering the node did not work", "err", err, "again", tries.last)
+		n.log.Warn("Failed to register the node", "err", err, "retryAfter", tries.last)
 		timer := n.clock.NewTimer(tries.last)
 		select {
 		case <-ctx.Done():
@@ -145,7 +145,7 @@ func limitations(f runtime.Features) []string {
 	for _, limit := range []struct {
 		what    string
 		feature runtime.Feature
-	}{{"limits of CPU", f.CPU}, {"limits of memory", f.Memory}, {"limits of processes", f.PIDs}} {
+	}{{"CPU limits", f.CPU}, {"memory limits", f.Memory}, {"PID limits", f.PIDs}} {
 		if !limit.feature.Available {
 			notes = append(notes, limit.what+" are not enforced: "+limit.feature.Reason)
 		}
@@ -212,7 +212,7 @@ func (n *Node) conditions(old []corev1.NodeCondition) []corev1.NodeCondition {
 	now := metav1.NewTime(n.clock.Now()).Rfc3339Copy()
 	usage, err := n.cfg.Measure()
 	if err != nil {
-		n.log.Warn("Measuring the machine did not work", "err", err)
+		n.log.Warn("Failed to measure the machine", "err", err)
 	}
 	pressure := func(t corev1.NodeConditionType, yes bool, has, hasNot, message, calm string) corev1.NodeCondition {
 		switch {

@@ -37,7 +37,7 @@ const (
 // authorities, get in.
 func servingConfig(base *tls.Config, clients []string) (*tls.Config, error) {
 	if base.ClientCAs == nil {
-		return nil, errors.New("configuring the node's API: no authorities for client certificates")
+		return nil, errors.New("configuring the node's API: no CA for client certificates")
 	}
 	if len(base.Certificates) == 0 && base.GetCertificate == nil {
 		return nil, errors.New("configuring the node's API: no certificate to serve with")
@@ -295,7 +295,7 @@ func (n *Node) Attach(ctx context.Context, pod *corev1.Pod, container string, s 
 			go func() {
 				for size := range orDone(ctx, s.Resize) {
 					if err := rt.Resize(id, windowSize(size)); err != nil {
-						n.log.Debug("Resizing a terminal did not work", "id", id, "err", err)
+						n.log.Debug("Failed to resize a terminal", "id", id, "err", err)
 					}
 				}
 			}()
@@ -313,7 +313,7 @@ func (n *Node) Attach(ctx context.Context, pod *corev1.Pod, container string, s 
 					err = rt.CloseStdin(id)
 				}
 				if err != nil {
-					n.log.Debug("Passing on standard input has ended", "id", id, "err", err)
+					n.log.Debug("Stopped forwarding standard input", "id", id, "err", err)
 				}
 			}()
 		}

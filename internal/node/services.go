@@ -137,7 +137,7 @@ func (s *serviceNames) refresh() {
 			return hostfiles.Update(text, services.IsHost, wanted)
 		})
 		if err != nil && !errors.Is(err, fs.ErrNotExist) { // its pod has not begun, or has ended
-			s.n.log.Warn("Telling a pod of Services did not work", "pod", podKey(pod), "err", err)
+			s.n.log.Warn("Failed to update Services in a pod's hosts file", "pod", podKey(pod), "err", err)
 		}
 	}
 }

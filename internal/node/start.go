@@ -89,7 +89,7 @@ func (w *worker) start(ctx, opCtx context.Context, name string, epoch int32) {
 		w.n.events.container(pod, name, corev1.EventTypeWarning, "Failed", "Error: "+err.Error())
 		return
 	}
-	w.tellUnenforced(pod, name, plan.Limits)
+	w.reportUnenforced(pod, name, plan.Limits)
 	// From here on the end of the pod must not come between a start and the knowledge of it.
 	status, err := w.sandbox.Load().rt.Start(context.WithoutCancel(ctx), plan)
 	if errors.Is(err, runtime.ErrExists) {
@@ -105,8 +105,8 @@ func (w *worker) start(ctx, opCtx context.Context, name string, epoch int32) {
 	w.running(ctx, pod, spec, id, status)
 }
 
-// tellUnenforced says once for each container which of its limits this machine does not enforce.
-func (w *worker) tellUnenforced(pod *corev1.Pod, name string, limits runtime.Limits) {
+// reportUnenforced says once for each container which of its limits this machine does not enforce.
+func (w *worker) reportUnenforced(pod *corev1.Pod, name string, limits runtime.Limits) {
 	notes := w.sandbox.Load().rt.Features().Unenforced(limits)
 	key := "unenforced " + name
 	w.mu.Lock()
@@ -124,7 +124,7 @@ func (n *Node) adopt(id string) (runtime.Status, error) {
 	if status, ok := n.rt.For(id).Status(id); ok {
 		return status, nil
 	}
-	return runtime.Status{}, fmt.Errorf("container %s exists, but nobody knows it", id)
+	return runtime.Status{}, fmt.Errorf("container %s exists, but the runtime has no status for it", id)
 }
 
 // running notes an attempt that was started, runs its hook and then its probes.
@@ -163,10 +163,10 @@ func (w *worker) forget(ctx context.Context, pod *corev1.Pod, name string, older
 	for _, a := range older[1:] {
 		id := strings.TrimPrefix(a.ID, idPrefix)
 		if err := w.n.rt.For(id).Remove(ctx, id); err != nil && !errors.Is(err, runtime.ErrNotFound) {
-			w.n.log.Warn("Removing an old container did not work", "pod", podKey(pod), "container", name, "err", err)
+			w.n.log.Warn("Failed to remove an old container", "pod", podKey(pod), "container", name, "err", err)
 		}
 		if err := logs.RemoveAttempt(logs.Path(logs.PodDir(w.n.logDir, pod), name, a.Number)); err != nil {
-			w.n.log.Warn("Removing an old log did not work", "pod", podKey(pod), "container", name, "err", err)
+			w.n.log.Warn("Failed to remove an old log", "pod", podKey(pod), "container", name, "err", err)
 		}
 	}
 }
@@ -298,7 +298,7 @@ func (w *worker) watchLocked(ctx context.Context, name string, probes bool) {
 		w.probeLocked(findContainer(&w.pod.Spec, name), c)
 	}
 	end := c.end
-	w.goBusy(func() {
+	w.runAsync(func() {
 		defer end()
 		select {
 		case <-w.n.rt.For(id).Done(id):
@@ -323,7 +323,7 @@ func (w *worker) ended(name, id string) {
 		}
 		over = w.n.attempt(pod, spec, labels, status)
 	} else {
-		over = podlife.Attempt{State: podlife.Lost, FinishedAt: w.n.clock.Now(), Message: "The runtime knows nothing of this container any more"}
+		over = podlife.Attempt{State: podlife.Lost, FinishedAt: w.n.clock.Now(), Message: "The runtime has no record of this container"}
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -370,7 +370,7 @@ func (w *worker) probeLocked(spec *corev1.Container, c *container) {
 	latest, pod := c.Latest(), w.pod
 	target := w.target(pod, spec, strings.TrimPrefix(latest.ID, idPrefix), latest.StartedAt)
 	id, started, ended := latest.ID, c.WasStarted, c.ended
-	w.goBusy(func() {
+	w.runAsync(func() {
 		w.n.prober.Watch(ended, target, started, probe.Reporter{
 			Verdict: func(kind probe.Kind, ok bool) { w.verdict(spec.Name, id, kind, ok) },
 			Event: func(reason, message string) {

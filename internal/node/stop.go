@@ -132,7 +132,7 @@ func (w *worker) end(ctx context.Context, e ending) {
 func (w *worker) signal(pod *corev1.Pod, id string, sig syscall.Signal) {
 	err := w.n.rt.For(id).Signal(id, sig)
 	if err != nil && !errors.Is(err, runtime.ErrNotFound) && !errors.Is(err, runtime.ErrNotRunning) {
-		w.n.log.Warn("Sending a signal did not work", "pod", podKey(pod), "id", id, "signal", sig, "err", err)
+		w.n.log.Warn("Failed to send a signal", "pod", podKey(pod), "id", id, "signal", sig, "err", err)
 	}
 }
 
@@ -245,14 +245,14 @@ func (w *worker) conclude(ctx context.Context) {
 	w.mu.Unlock()
 	for _, id := range ids {
 		if err := w.n.rt.For(id).Remove(ctx, id); err != nil && !errors.Is(err, runtime.ErrNotFound) {
-			w.n.log.Warn("Removing a container did not work", "pod", podKey(pod), "id", id, "err", err)
+			w.n.log.Warn("Failed to remove a container", "pod", podKey(pod), "id", id, "err", err)
 		}
 	}
 	if w.runtime == runtime.OCI {
 		w.n.removeSandbox(ctx, w.uid)
 	}
 	if err := w.n.volumes.CleanupPod(pod); err != nil {
-		w.n.log.Warn("Removing the files of a pod did not work", "pod", podKey(pod), "err", err)
+		w.n.log.Warn("Failed to remove the files of a pod", "pod", podKey(pod), "err", err)
 	}
 	switch {
 	case removed:
@@ -274,7 +274,7 @@ func (n *Node) completeDeletion(ctx context.Context, pod *corev1.Pod) {
 			return
 		}
 		tries.after(n.clock.Now(), n.cfg.RetryBackOff)
-		n.log.Warn("Deleting a finished pod did not work", "pod", podKey(pod), "err", err, "again", tries.last)
+		n.log.Warn("Failed to delete a finished pod", "pod", podKey(pod), "err", err, "retryAfter", tries.last)
 		timer := n.clock.NewTimer(tries.last)
 		select {
 		case <-ctx.Done():
@@ -305,9 +305,9 @@ func (n *Node) repeatDeletion(ctx context.Context, pod *corev1.Pod) {
 	if err != nil || !exists || obj.(*corev1.Pod).UID != pod.UID {
 		return
 	}
-	n.log.Info("Deleting a pod once more, as nothing keeps it", "pod", podKey(pod))
+	n.log.Info("Repeating the interrupted deletion of a pod", "pod", podKey(pod))
 	if err := n.deletePod(ctx, pod); err != nil && ctx.Err() == nil {
-		n.log.Warn("Deleting a finished pod did not work", "pod", podKey(pod), "err", err)
+		n.log.Warn("Failed to delete a finished pod", "pod", podKey(pod), "err", err)
 	}
 }
 
@@ -315,10 +315,10 @@ func (n *Node) repeatDeletion(ctx context.Context, pod *corev1.Pod) {
 func (n *Node) removeLogs(pod *corev1.Pod) {
 	if retain.Wanted(pod, job.RetainFailedLogsAnnotation) {
 		if err := n.retained.Keep(pod, logs.PodDir(n.logDir, pod), n.clock.Now()); err != nil {
-			n.log.Warn("Keeping the logs of a failed pod did not work", "pod", podKey(pod), "err", err)
+			n.log.Warn("Failed to keep the logs of a failed pod", "pod", podKey(pod), "err", err)
 		}
 	}
 	if err := fstree.Remove(logs.PodDir(n.logDir, pod)); err != nil {
-		n.log.Warn("Removing the logs of a pod did not work", "pod", podKey(pod), "err", err)
+		n.log.Warn("Failed to remove the logs of a pod", "pod", podKey(pod), "err", err)
 	}
 }

@@ -172,7 +172,7 @@ func (w *worker) run(ctx context.Context) {
 	w.watchAllLocked(ctx)
 	w.mu.Unlock()
 	for {
-		at, done := w.carefulStep(ctx, opCtx)
+		at, done := w.stepWithRecover(ctx, opCtx)
 		if done {
 			return
 		}
@@ -196,11 +196,11 @@ func (w *worker) run(ctx context.Context) {
 	}
 }
 
-// carefulStep is step for a node that no pod may bring down.
-func (w *worker) carefulStep(ctx, opCtx context.Context) (at time.Time, done bool) {
+// stepWithRecover is step for a node that no pod may bring down.
+func (w *worker) stepWithRecover(ctx, opCtx context.Context) (at time.Time, done bool) {
 	defer func() {
 		if p := recover(); p != nil {
-			w.n.log.Error("Deciding about a pod failed", "pod", w.key, "err", p, "stack", string(debug.Stack()))
+			w.n.log.Error("Panic while syncing a pod", "pod", w.key, "err", p, "stack", string(debug.Stack()))
 			at, done = w.n.clock.Now().Add(time.Minute), false
 		}
 	}()
@@ -318,17 +318,17 @@ func (w *worker) actLocked(ctx, opCtx context.Context, facts podlife.Facts, plan
 		w.abandon()
 		if podlife.AnyRunning(facts.Containers) && !w.finishing {
 			w.finishing = true
-			w.goBusy(func() { w.finish(ctx) })
+			w.runAsync(func() { w.finish(ctx) })
 		}
 		return
 	}
 	for _, kill := range plan.Stop {
 		c := w.containers[kill.Name]
 		c.Stopping, c.Latest().Restart = true, kill.Restart
-		w.goBusy(func() { w.stopOne(ctx, kill) })
+		w.runAsync(func() { w.stopOne(ctx, kill) })
 	}
 	for name := range plan.Waiting {
-		w.tellBackOff(name)
+		w.reportBackOff(name)
 	}
 	switch {
 	case w.volumes == nil && !w.preparing:
@@ -336,7 +336,7 @@ func (w *worker) actLocked(ctx, opCtx context.Context, facts podlife.Facts, plan
 			break
 		}
 		w.preparing = true
-		w.goBusy(func() { w.prepare(opCtx) })
+		w.runAsync(func() { w.prepare(opCtx) })
 	case w.volumes != nil && w.starting == "":
 		next := slices.IndexFunc(plan.Start, func(name string) bool { return w.volumes.Suffices(findContainer(&w.pod.Spec, name)) })
 		if next < 0 {
@@ -344,26 +344,26 @@ func (w *worker) actLocked(ctx, opCtx context.Context, facts podlife.Facts, plan
 		}
 		name, epoch := plan.Start[next], plan.Epoch
 		w.starting = name
-		w.goBusy(func() { w.start(ctx, opCtx, name, epoch) })
+		w.runAsync(func() { w.start(ctx, opCtx, name, epoch) })
 	}
 	w.refreshLocked(opCtx, now, at)
 }
 
-// goBusy runs f beside the worker, which waits for it before it ends.
-func (w *worker) goBusy(f func()) {
+// runAsync runs f beside the worker, which waits for it before it ends.
+func (w *worker) runAsync(f func()) {
 	w.busy.Go(func() {
 		defer w.poke()
 		defer func() {
 			if p := recover(); p != nil {
-				w.n.log.Error("Looking after a pod failed", "pod", w.key, "err", p, "stack", string(debug.Stack()))
+				w.n.log.Error("Panic in a pod operation", "pod", w.key, "err", p, "stack", string(debug.Stack()))
 			}
 		}()
 		f()
 	})
 }
 
-// tellBackOff sends one event for each time that a container has to wait.
-func (w *worker) tellBackOff(name string) {
+// reportBackOff sends one event for each time that a container has to wait.
+func (w *worker) reportBackOff(name string) {
 	count := w.containers[name].RestartCount()
 	if w.told["back-off "+name] == count {
 		return
@@ -378,7 +378,7 @@ func (w *worker) settleLocked(ctx context.Context, facts podlife.Facts, plan pod
 	idle := !w.preparing && w.starting == "" && !podlife.AnyRunning(facts.Containers)
 	facts.Ended = plan.Finish && idle && !w.finishing
 	status := podlife.Status(facts, plan)
-	w.tellRoutineLocked(facts.Now, status.Phase == corev1.PodFailed, at)
+	w.flushRoutineEventsLocked(facts.Now, status.Phase == corev1.PodFailed, at)
 	if !w.removed {
 		w.writeLocked(ctx, status, at)
 	}
@@ -391,7 +391,7 @@ func (w *worker) settleLocked(ctx context.Context, facts podlife.Facts, plan pod
 	if !w.removed && (!podlife.IsTerminal(w.pod.Status.Phase) || !w.status.dirty.IsZero()) {
 		return false // its end is not known to the API server yet
 	}
-	w.goBusy(func() { w.conclude(ctx) })
+	w.runAsync(func() { w.conclude(ctx) })
 	return true
 }
 

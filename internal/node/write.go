@@ -67,7 +67,7 @@ func (w *worker) writeLocked(ctx context.Context, status corev1.PodStatus, at *e
 	}
 	pod := w.pod.DeepCopy()
 	pod.Status = status
-	w.goBusy(func() { w.write(ctx, pod) })
+	w.runAsync(func() { w.write(ctx, pod) })
 }
 
 // begun returns when the newest container of a pod began to run, since if none has after that. It may have ended, and its start not be
@@ -125,7 +125,7 @@ func (w *worker) write(ctx context.Context, pod *corev1.Pod) {
 	case ctx.Err() != nil:
 	default:
 		w.status.tries.after(w.n.clock.Now(), w.n.cfg.RetryBackOff)
-		w.n.log.Warn("Writing the status of a pod did not work", "pod", podKey(pod), "err", err, "again", w.status.tries.last)
+		w.n.log.Warn("Failed to write the status of a pod", "pod", podKey(pod), "err", err, "retryAfter", w.status.tries.last)
 	}
 }
 

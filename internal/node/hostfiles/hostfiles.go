@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package hostfiles writes what a pod's processes find in /etc/hosts, /etc/hostname and /etc/resolv.conf, and says what the pod is
-// called. It is pure: it returns texts. Start reading at Name.
+// Package hostfiles computes a pod's host name and the contents of its /etc/hosts and /etc/resolv.conf. It does no I/O.
 package hostfiles
 
 import (

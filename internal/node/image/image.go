@@ -1,12 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package image says what the image name of a container means on a node that pulls nothing.
+// Package image holds the image table of the host runtime, which pulls nothing.
 //
-// The host's own file system is every container's root, unless the table maps an image to a directory. What an image would
-// add beyond files, the command that runs when the pod names none, comes from the table too. Registry, tag and digest play no
-// part in looking up a name.
-//
-// Start reading at Table.
+// The table supplies an image's default command, environment and user, and can map the image to a root directory. Lookups ignore
+// registry, tag and digest. The OCI runtime's images are in package store.
 package image
 
 import (
@@ -104,7 +101,7 @@ func (t Table) Lookup(name string) (Image, bool, error) {
 func Load(file string) (Table, error) {
 	data, err := os.ReadFile(file)
 	if err != nil {
-		return nil, fmt.Errorf("reading the table of images: %w", err)
+		return nil, fmt.Errorf("reading the image table: %w", err)
 	}
 	var content struct {
 		Images Table `json:"images"`
@@ -114,10 +111,10 @@ func Load(file string) (Table, error) {
 		err = unmarshalStrict(text, &content)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("reading the table of images in %s: %w", file, err)
+		return nil, fmt.Errorf("reading the image table in %s: %w", file, err)
 	}
 	if err := content.Images.Validate(); err != nil {
-		return nil, fmt.Errorf("checking the table of images in %s: %w", file, err)
+		return nil, fmt.Errorf("checking the image table in %s: %w", file, err)
 	}
 	return content.Images, nil
 }

@@ -1,10 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package kubeletapi serves the part of a kubelet's API that the API server asks nodes for: logs, exec, attach and port-forward,
-// besides the list of pods.
+// Package kubeletapi serves the kubelet endpoints that the API server uses: logs, exec, attach, port-forward and the pod list.
 //
-// It knows the protocols and nothing else; what is asked for comes from a Host. Who may ask is decided before, by the TLS
-// configuration of the listener. Start reading at New.
+// It implements only the protocols. A Host does the work, and the listener's TLS configuration authenticates clients.
 package kubeletapi
 
 import (
@@ -103,7 +101,7 @@ func (s *server) pods(w http.ResponseWriter, r *http.Request) {
 	}
 	w.Header().Set("Content-Type", "application/json")
 	if err := json.NewEncoder(w).Encode(list); err != nil && r.Context().Err() == nil {
-		s.log.Debug("Answering a request for pods did not work", "err", err)
+		s.log.Debug("Failed to answer a request for pods", "err", err)
 	}
 }
 
@@ -133,7 +131,7 @@ func (s *server) logs(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 	default:
 		// Part of the log is out already; only a broken answer can tell that it is not all of it.
-		s.log.Warn("Reading a log did not work", "pod", pod.Namespace+"/"+pod.Name, "err", err)
+		s.log.Warn("Failed to read a log", "pod", pod.Namespace+"/"+pod.Name, "err", err)
 		out.Flush()
 		panic(http.ErrAbortHandler)
 	}

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package machine measures the machine that a node is: what it is, what it has and how much of it is left. Start reading at Measure.
+// Package machine measures the machine's identity, capacity and free resources, and defines the pressure thresholds.
 package machine
 
 import (

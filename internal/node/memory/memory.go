@@ -1,9 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package memory keeps a directory in memory: it mounts a tmpfs there, finds it again, and takes it away. What lies in it is quick
-// to make and to remove, never reaches a disk, and is gone when the machine restarts.
-//
-// It does not decide when the directory may go. Start reading at Mount.
+// Package memory mounts and unmounts the tmpfs that keeps Secrets and other small pod files off the disk.
 package memory
 
 import (
@@ -23,7 +20,7 @@ const limit = "size=25%"
 // ordinary user; then dir is a directory on disk.
 func Mount(dir string) (made bool, err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return false, fmt.Errorf("making a directory for a tmpfs: %w", err)
+		return false, fmt.Errorf("creating a directory for a tmpfs: %w", err)
 	}
 	mounted, err := IsMounted(dir)
 	if err != nil || mounted {

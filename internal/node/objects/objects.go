@@ -2,9 +2,8 @@
 
 // Package objects reads the API objects that pods refer to: ConfigMaps, Secrets, claims and tokens.
 //
-// A ConfigMap or Secret that one pod needs once is read with one request. One that is read again and again, or that somebody
-// wants to be told about, is watched, each with a watch of its own, as the role of a node allows; it is let go of when nobody has
-// asked for it for a while. Start reading at Store.
+// A ConfigMap or Secret that is needed once costs one request. One that is read repeatedly or has a subscriber gets its own watch,
+// as node authorization requires, until it has been unused for a while. Start reading at Store.
 package objects
 
 import (

@@ -1,13 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package podlife decides what happens next in the life of one pod and how that reads in its status.
+// Package podlife decides the next step in a pod's lifecycle and computes its status.
 //
-// It is pure: Decide turns the facts about a pod's containers into what to start, stop and wait for, and Status turns the
-// same facts into the status that the API server gets. It starts nothing, knows no client and no clock; package node observes,
-// acts and writes. What both functions do is what a pod's author sees of kubelet v1.37, whose behaviour is the source of
-// everything here that does not say otherwise.
-//
-// Start reading at Facts, then Decide.
+// It is pure: Decide turns Facts into containers to start and stop, and Status turns them into a PodStatus. Both follow the observable
+// behaviour of kubelet v1.37 unless marked otherwise. Start reading at Facts, then Decide.
 package podlife
 
 import (

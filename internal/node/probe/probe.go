@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package probe asks containers whether they are well, as their startup, liveness and readiness probes say, and runs the hooks of
-// their lifecycle, which ask in the same ways.
+// Package probe runs startup, liveness and readiness probes, and lifecycle hooks.
 //
-// It decides nothing: it reports when a threshold is reached, and package podlife says what follows. Start reading at Watch.
+// It reports when a threshold is reached; package podlife decides what follows. Start reading at Watch.
 package probe
 
 import (

@@ -1,11 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package provision gives claims their volumes on a standalone machine: directories below one of its own.
+// Package provision binds PersistentVolumeClaims and provisions local directories for them.
 //
-// It is what a storage driver and the persistent-volume controller of kube-controller-manager are elsewhere. It binds claims to
-// volumes that somebody has made for them, makes volumes for claims of its storage class, and takes those away again when their
-// claims are gone. It never touches a volume or a claim of another class than it was asked for, and deletes no directory that it has
-// not made. Start reading at Provisioner.Run, then match.go.
+// It replaces a storage driver and the PersistentVolume controller in a standalone cluster. It provisions only for its own storage
+// class, and deletes only directories that it created. Start reading at Provisioner.Run, then match.go.
 package provision
 
 import (
@@ -98,7 +96,7 @@ func New(cfg Config, client kubernetes.Interface) (*Provisioner, error) {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
 	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
-		return nil, fmt.Errorf("making the directory of volumes: %w", err)
+		return nil, fmt.Errorf("creating the directory of volumes: %w", err)
 	}
 	factory := informers.NewSharedInformerFactory(client, 0)
 	broadcaster := record.NewBroadcaster()
@@ -160,7 +158,7 @@ func (p *Provisioner) keepClass(ctx context.Context) {
 		if err == nil || ctx.Err() != nil {
 			return
 		}
-		p.log.Warn("Making the storage class did not work", "err", err, "again", wait)
+		p.log.Warn("Failed to create the storage class", "err", err, "retryAfter", wait)
 		timer := time.NewTimer(wait)
 		select {
 		case <-ctx.Done():
@@ -265,7 +263,7 @@ func (p *Provisioner) next(ctx context.Context) bool {
 		return true
 	}
 	if ctx.Err() == nil && !apierrors.IsConflict(err) {
-		p.log.Warn("Looking after a claim or volume did not work", "namespace", it.namespace, "name", it.name, "err", err)
+		p.log.Warn("Failed to sync a claim or volume", "namespace", it.namespace, "name", it.name, "err", err)
 	}
 	p.queue.AddRateLimited(it)
 	return true
@@ -335,11 +333,11 @@ func (p *Provisioner) makeVolume(ctx context.Context, claim *corev1.PersistentVo
 	name := "pvc-" + string(claim.UID)
 	dir := filepath.Join(p.cfg.Dir, name)
 	if err := os.MkdirAll(dir, 0o777); err != nil {
-		return nil, fmt.Errorf("making the directory of volume %q: %w", name, err)
+		return nil, fmt.Errorf("creating the directory of volume %q: %w", name, err)
 	}
 	// Whoever the pod runs as may use it, and the umask must not narrow that.
 	if err := os.Chmod(dir, 0o777); err != nil {
-		return nil, fmt.Errorf("making the directory of volume %q: %w", name, err)
+		return nil, fmt.Errorf("creating the directory of volume %q: %w", name, err)
 	}
 	class := ClassName
 	if claim.Spec.StorageClassName != nil {
@@ -449,7 +447,7 @@ func (p *Provisioner) syncVolume(ctx context.Context, name string) error {
 	}
 	claim, err := p.client.CoreV1().PersistentVolumeClaims(ref.Namespace).Get(ctx, ref.Name, metav1.GetOptions{})
 	if err != nil && !apierrors.IsNotFound(err) {
-		return fmt.Errorf("asking for claim %s/%s: %w", ref.Namespace, ref.Name, err)
+		return fmt.Errorf("getting claim %s/%s: %w", ref.Namespace, ref.Name, err)
 	}
 	if err == nil && claim.UID == ref.UID {
 		return nil

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package services says how pods reach Services on a machine whose network all pods share: where the pods behind a Service listen, without
-// anything between. It is pure.
+// Package services computes the environment variables for Services, and their hosts file entries for pods without cluster DNS.
 package services
 
 import (

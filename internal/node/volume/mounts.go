@@ -65,7 +65,7 @@ func (s *Set) Mounts(c *corev1.Container, expand func(string) (string, error)) (
 	SortMounts(mounts)
 	for _, m := range mounts {
 		if err := makePlace(m, mounts, shown); err != nil {
-			return nil, fmt.Errorf("making a place for the mount at %s of container %q: %w", m.Target, c.Name, err)
+			return nil, fmt.Errorf("creating the mount point %s of container %q: %w", m.Target, c.Name, err)
 		}
 	}
 	return mounts, nil

@@ -1,11 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package volume brings the volumes of a pod to life as files and directories of the host, keeps those that mirror API objects up to
-// date, and takes them all away again.
+// Package volume creates a pod's volumes as host directories, updates those that project API objects, and removes them.
 //
-// What the containers of a pod write lies below <dir>/<pod uid>, what they are shown below <files>/<pod uid>, which may be on a tmpfs; so
-// what a crash leaves behind can be told apart from what is in use by names alone. The package mounts nothing into a container; that
-// is the runtime's part. Start reading at Manager.
+// Writable volumes are in <dir>/<pod uid> and projected ones in <files>/<pod uid>, which may be a tmpfs, so leftovers of a crash can be
+// recognized by name. The runtime mounts them into containers. Start reading at Manager.
 package volume
 
 import (
@@ -99,7 +97,7 @@ func (e Errors) Unwrap() []error { return e }
 func (m *Manager) Setup(ctx context.Context, values downward.Values, previous *Set) (*Set, error) {
 	pod := values.Pod
 	if err := os.MkdirAll(m.PodDir(pod.UID), 0o700); err != nil {
-		return previous, fmt.Errorf("making the pod's directory: %w", err)
+		return previous, fmt.Errorf("creating the pod's directory: %w", err)
 	}
 	set := &Set{byName: map[string]mounted{}, tokens: map[tokenKey]token{}}
 	if previous != nil {

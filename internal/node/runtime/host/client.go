@@ -60,14 +60,14 @@ type forking struct {
 func startClient(lock *os.File) (_ *client, err error) {
 	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
-		return nil, fmt.Errorf("making a socket for the spawner: %w", err)
+		return nil, fmt.Errorf("creating a socket for the spawner: %w", err)
 	}
 	ours, theirs := os.NewFile(uintptr(fds[0]), "spawner"), os.NewFile(uintptr(fds[1]), "spawner")
 	defer discard(theirs)
 	conn, err := net.FileConn(ours)
 	discard(ours)
 	if err != nil {
-		return nil, fmt.Errorf("making a socket for the spawner: %w", err)
+		return nil, fmt.Errorf("creating a socket for the spawner: %w", err)
 	}
 	c := &client{
 		conn:    conn.(*net.UnixConn),
@@ -119,7 +119,7 @@ func (c *client) fork(cloneFlags uint64, image []byte, fds ...int) (*forking, er
 	}
 	memory, err := unix.MemfdCreate("drover-request", unix.MFD_CLOEXEC)
 	if err != nil {
-		return nil, fmt.Errorf("making a file for a request: %w", err)
+		return nil, fmt.Errorf("creating a file for a request: %w", err)
 	}
 	defer closeFD(memory)
 	for rest := image; len(rest) > 0; {

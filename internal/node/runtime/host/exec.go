@@ -107,14 +107,14 @@ func (c *container) gone() bool {
 func newExecution() (*execution, *os.File, error) {
 	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
-		return nil, nil, fmt.Errorf("making a socket: %w", err)
+		return nil, nil, fmt.Errorf("creating a socket: %w", err)
 	}
 	ours, theirs := os.NewFile(uintptr(fds[0]), "exec"), os.NewFile(uintptr(fds[1]), "exec")
 	defer discard(ours)
 	conn, err := net.FileConn(ours)
 	if err != nil {
 		discard(theirs)
-		return nil, nil, fmt.Errorf("making a socket: %w", err)
+		return nil, nil, fmt.Errorf("creating a socket: %w", err)
 	}
 	return &execution{conn: conn.(*net.UnixConn)}, theirs, nil
 }
@@ -319,7 +319,7 @@ func openStreams(e runtime.Exec) (_ *execStreams, err error) {
 func pipe(ourReader bool) (reader, writer *os.File, err error) {
 	var fds [2]int
 	if err := unix.Pipe2(fds[:], unix.O_CLOEXEC); err != nil {
-		return nil, nil, fmt.Errorf("making a pipe: %w", err)
+		return nil, nil, fmt.Errorf("creating a pipe: %w", err)
 	}
 	ours := fds[1]
 	if ourReader {
@@ -328,7 +328,7 @@ func pipe(ourReader bool) (reader, writer *os.File, err error) {
 	if err := unix.SetNonblock(ours, true); err != nil {
 		closeFD(fds[0])
 		closeFD(fds[1])
-		return nil, nil, fmt.Errorf("making a pipe: %w", err)
+		return nil, nil, fmt.Errorf("creating a pipe: %w", err)
 	}
 	return os.NewFile(uintptr(fds[0]), "pipe"), os.NewFile(uintptr(fds[1]), "pipe"), nil
 }

@@ -52,7 +52,7 @@ func (r *Runtime) detectIsolation() error {
 			return r.detectPlaces()
 		}
 		if !isRefusal(err) {
-			return fmt.Errorf("finding out about isolation: %w", err)
+			return fmt.Errorf("detecting isolation support: %w", err)
 		}
 		how := "without a user namespace: "
 		if user {
@@ -76,10 +76,10 @@ func (r *Runtime) detectPlaces() error {
 	}
 	err := r.tryWorld(false, runtime.Mount{Source: filepath.Join(r.dir, emptyDir), Target: r.cfg.Places[0]})
 	if err != nil && !isRefusal(err) {
-		return fmt.Errorf("finding out about layers: %w", err)
+		return fmt.Errorf("detecting overlay support: %w", err)
 	}
 	if err != nil {
-		r.log.Info("Containers make the places for their mounts themselves", "reason", err)
+		r.log.Info("The shared layer of mount points is unavailable", "reason", err)
 		r.places = ""
 	}
 	return nil

@@ -86,7 +86,7 @@ func (r *Runtime) isolate(p *plan, c *container) error {
 	p.mountProc(s, proc)
 	// The host's root lies on top of the new one until now: a symbolic link that goes up to the root, like /var/run to ../run, would
 	// lead to the host. In a user namespace a new /proc can be had only as long as another one is in sight.
-	p.setup.Do("letting go of the host's root", unix.SYS_UMOUNT2, p.str("."), num(unix.MNT_DETACH))
+	p.setup.Do("detaching the host's root", unix.SYS_UMOUNT2, p.str("."), num(unix.MNT_DETACH))
 	p.setup.Do("changing to the new root", unix.SYS_CHDIR, p.str("/"))
 	p.move("/sys", sys, "/sys")
 	p.mountDev(s, nodes, shm, c.rec.UserNamespace)

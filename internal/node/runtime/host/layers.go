@@ -58,7 +58,7 @@ func (r *Runtime) makeRoot(p *plan, c *container) (writable []string) {
 	if s.Root != "" {
 		p.overlay(c, s.Root, r.placesFor(c, "/"), r.rootPoint, "")
 		for _, dir := range []string{"/proc", "/sys", "/dev"} {
-			p.setup.Do("making "+dir, unix.SYS_MKDIRAT, cwd, p.str(r.rootPoint+dir), num(0o755)).Ignore(uintptr(unix.EEXIST))
+			p.setup.Do("creating "+dir, unix.SYS_MKDIRAT, cwd, p.str(r.rootPoint+dir), num(0o755)).Ignore(uintptr(unix.EEXIST))
 		}
 		return []string{"/"}
 	}
@@ -72,7 +72,7 @@ func (r *Runtime) makeRoot(p *plan, c *container) (writable []string) {
 				suffix = strconv.Itoa(i)
 			}
 			if target != r.rootPoint && c.rec.UserNamespace {
-				p.setup.Do("making "+l.path, unix.SYS_MKDIRAT, cwd, p.str(target), num(0o755)).Ignore(uintptr(unix.EEXIST))
+				p.setup.Do("creating "+l.path, unix.SYS_MKDIRAT, cwd, p.str(target), num(0o755)).Ignore(uintptr(unix.EEXIST))
 			}
 			p.overlay(c, l.path, r.placesFor(c, l.path), target, suffix)
 			c.rec.Writable[upperDir+suffix] = l.path
@@ -83,9 +83,9 @@ func (r *Runtime) makeRoot(p *plan, c *container) (writable []string) {
 			p.mount("the root", "tmpfs", target, 0, "mode=755")
 			writable = append(writable, l.path)
 		case bareDir:
-			p.setup.Do("making "+l.path, unix.SYS_MKDIRAT, cwd, p.str(target), spawner.N(l.mode))
+			p.setup.Do("creating "+l.path, unix.SYS_MKDIRAT, cwd, p.str(target), spawner.N(l.mode))
 		case bareLink:
-			p.setup.Do("making "+l.path, unix.SYS_SYMLINKAT, p.str(l.link), cwd, p.str(target))
+			p.setup.Do("creating "+l.path, unix.SYS_SYMLINKAT, p.str(l.link), cwd, p.str(target))
 		}
 	}
 	return writable
@@ -114,7 +114,7 @@ func (r *Runtime) makePlaces() error {
 		for part := range strings.SplitSeq(place, "/") { // first an empty one: the layer itself
 			dir = filepath.Join(dir, part)
 			if err := errors.Join(os.MkdirAll(dir, 0o755), os.Chmod(dir, 0o755)); err != nil {
-				return fmt.Errorf("making places for mounts: %w", err)
+				return fmt.Errorf("creating mount points: %w", err)
 			}
 		}
 	}
@@ -137,13 +137,13 @@ func (r *Runtime) placesFor(c *container, path string) string {
 }
 
 func (p *plan) makeScratch(c *container) {
-	p.setup.Do("making the scratch directory", unix.SYS_MKDIRAT, cwd, p.str(c.scratch), num(0o700)).Ignore(uintptr(unix.EEXIST))
+	p.setup.Do("creating the scratch directory", unix.SYS_MKDIRAT, cwd, p.str(c.scratch), num(0o700)).Ignore(uintptr(unix.EEXIST))
 }
 
 // bind adds the mounting of the host's l at target. In a bare root, a place is made for it.
 func (p *plan) bind(l layer, target string, makePlace bool) {
 	if makePlace {
-		step := "making " + l.path
+		step := "creating " + l.path
 		if isDir, err := stat(l.path); err == nil && !isDir {
 			p.setup.Do(step, unix.SYS_MKNODAT, cwd, p.str(target), num(unix.S_IFREG|0o644), zero).Ignore(uintptr(unix.EEXIST))
 		} else {

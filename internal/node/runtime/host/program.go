@@ -228,7 +228,7 @@ func (p *plan) cgroupFiles(g cgroup) (join []int) {
 // pipe adds the making of a pipe whose reading end goes to register reader, and returns that of the writing end. The command
 // may open it again through /dev/stdout, so it belongs to the command's user.
 func (p *plan) pipe(s *runtime.Spec, reader int) (writer int) {
-	const step = "making a pipe"
+	const step = "creating a pipe"
 	ends := p.image.Space(8)
 	writer = p.register()
 	p.setup.Do(step, unix.SYS_PIPE2, spawner.Ptr(ends), num(unix.O_CLOEXEC))
@@ -248,7 +248,7 @@ func (p *plan) own(s *runtime.Spec, reg int) {
 
 // terminal adds the making of a pseudo terminal.
 func (p *plan) terminal(s *runtime.Spec) {
-	const step = "making a terminal"
+	const step = "creating a terminal"
 	p.setup.Do(step, unix.SYS_OPENAT, cwd, p.str("/dev/ptmx"), num(unix.O_RDWR|unix.O_NOCTTY|unix.O_NONBLOCK|unix.O_CLOEXEC), zero).
 		Save(spawner.RegMaster)
 	p.setup.Do(step, unix.SYS_IOCTL, regValue(spawner.RegMaster), num(unix.TIOCSPTLCK), spawner.Ptr(p.image.Words(0)))
@@ -295,7 +295,7 @@ func (r *Runtime) commandSteps(p *plan, rec *record, groups []int, stdio [3]int,
 		dir = "/"
 	}
 	c.Do(fmt.Sprintf("changing to the working directory %s", dir), unix.SYS_CHDIR, p.str(dir))
-	r.giveUp(p, rec)
+	r.dropPrivileges(p, rec)
 	if h := p.image.Header; h.Flags&spawner.FlagPIDOne == 0 {
 		c.Do("tying the command to its init", unix.SYS_PRCTL, num(unix.PR_SET_PDEATHSIG), num(int(unix.SIGKILL)), zero, zero, zero)
 	}
@@ -313,8 +313,8 @@ func (p *plan) writeOOMScore(score int) {
 	p.command.Do(step, unix.SYS_CLOSE, regValue(reg))
 }
 
-// giveUp adds the change to the container's user and the loss of capabilities, in the only order that works.
-func (r *Runtime) giveUp(p *plan, rec *record) {
+// dropPrivileges adds the change to the container's user and the loss of capabilities, in the only order that works.
+func (r *Runtime) dropPrivileges(p *plan, rec *record) {
 	s := &rec.Spec
 	c := &p.command
 	if r.privileged || rec.UserNamespace {

@@ -31,7 +31,7 @@ func (r *Runtime) recover() error {
 	defer cancel()
 	for _, e := range entries {
 		if err := r.recoverOne(ctx, e.Name()); err != nil {
-			return fmt.Errorf("finding container %q again: %w", e.Name(), err)
+			return fmt.Errorf("adopting container %q: %w", e.Name(), err)
 		}
 	}
 	return r.prune(ctx)

@@ -164,7 +164,7 @@ type container struct {
 // what that one left half done. It starts no container. It fails with ErrInUse if another Runtime holds the directory.
 func New(cfg Config) (_ *Runtime, err error) {
 	if err := cfg.Validate(); err != nil {
-		return nil, fmt.Errorf("configuring the process runtime: %w", err)
+		return nil, fmt.Errorf("configuring the host runtime: %w", err)
 	}
 	r := &Runtime{cfg: cfg, log: cfg.Log, containers: map[string]*container{}, overlayable: map[string]bool{}, mountTable: -1, uid: os.Geteuid(), gid: os.Getegid()}
 	if r.log == nil {
@@ -220,7 +220,7 @@ const (
 
 func (r *Runtime) prepareDirs() error {
 	if err := os.MkdirAll(r.cfg.Dir, 0o700); err != nil {
-		return fmt.Errorf("making the state directory: %w", err)
+		return fmt.Errorf("creating the state directory: %w", err)
 	}
 	var err error
 	if r.dir, err = filepath.EvalSymlinks(r.cfg.Dir); err != nil {
@@ -229,7 +229,7 @@ func (r *Runtime) prepareDirs() error {
 	r.scratch = filepath.Join(r.dir, containersDir)
 	if r.cfg.ScratchDir != "" {
 		if err := os.MkdirAll(r.cfg.ScratchDir, 0o700); err != nil {
-			return fmt.Errorf("making the scratch directory: %w", err)
+			return fmt.Errorf("creating the scratch directory: %w", err)
 		}
 		scratch, err := filepath.EvalSymlinks(r.cfg.ScratchDir)
 		if err != nil {
@@ -358,7 +358,7 @@ func (r *Runtime) client() (*client, error) {
 		if r.spawner.alive() {
 			return r.spawner, nil
 		}
-		r.log.Warn("The spawner process has ended; starting another one")
+		r.log.Warn("The spawner exited, restarting it")
 		r.spawner.close()
 		r.spawner = nil
 	}

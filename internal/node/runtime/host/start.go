@@ -103,16 +103,16 @@ func (r *Runtime) start(ctx context.Context, c *container) error {
 	s := &c.rec.Spec
 	r.trash.giveWay()
 	if err := os.Mkdir(c.dir, 0o700); err != nil {
-		return fmt.Errorf("making a folder: %w", err)
+		return fmt.Errorf("creating the container's directory: %w", err)
 	}
 	if s.LogPath != "" {
 		if err := os.MkdirAll(filepath.Dir(s.LogPath), 0o755); err != nil {
-			return fmt.Errorf("making the log's directory: %w", err)
+			return fmt.Errorf("creating the log's directory: %w", err)
 		}
 	}
 	if s.Stdin {
 		if err := unix.Mkfifo(filepath.Join(c.dir, stdinFile), 0o600); err != nil {
-			return fmt.Errorf("making a pipe for standard input: %w", err)
+			return fmt.Errorf("creating a pipe for standard input: %w", err)
 		}
 		if s.UID != nil && r.privileged {
 			_ = os.Chown(filepath.Join(c.dir, stdinFile), int(*s.UID), -1)

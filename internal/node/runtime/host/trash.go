@@ -25,15 +25,15 @@ type trash struct {
 
 	mu      sync.Mutex
 	seen    uint64 // names that were given
-	waiting []rubbish
+	waiting []trashEntry
 	started time.Time // when a container was started last
 	closed  bool
 	changed chan struct{} // holds one: there is something to look at
 	ended   chan struct{} // closed when the worker has ended
 }
 
-// rubbish is one folder that is to be deleted.
-type rubbish struct {
+// trashEntry is one folder that is to be deleted.
+type trashEntry struct {
 	path  string
 	since time.Time
 }
@@ -49,7 +49,7 @@ const (
 // newTrash returns the trash in dir, and begins to delete what is in there. Nobody else uses dir.
 func newTrash(dir string, log *slog.Logger) (*trash, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, fmt.Errorf("making the trash: %w", err)
+		return nil, fmt.Errorf("creating the trash: %w", err)
 	}
 	left, err := os.ReadDir(dir)
 	if err != nil {
@@ -57,7 +57,7 @@ func newTrash(dir string, log *slog.Logger) (*trash, error) {
 	}
 	t := &trash{dir: dir, log: log, changed: make(chan struct{}, 1), ended: make(chan struct{})}
 	for _, e := range left {
-		t.waiting = append(t.waiting, rubbish{path: filepath.Join(dir, e.Name())})
+		t.waiting = append(t.waiting, trashEntry{path: filepath.Join(dir, e.Name())})
 	}
 	go t.run()
 	t.look()
@@ -76,12 +76,12 @@ func (t *trash) put(path string) error {
 	} else if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
 		return removeFolder(path)
 	} else if err != nil {
-		return fmt.Errorf("putting it away: %w", err)
+		return fmt.Errorf("moving it to the trash: %w", err)
 	}
 	if t.closed {
 		return removeFolder(at)
 	}
-	t.waiting = append(t.waiting, rubbish{at, now})
+	t.waiting = append(t.waiting, trashEntry{at, now})
 	if len(t.waiting) == 1 {
 		t.look()
 	}
@@ -120,7 +120,7 @@ func (t *trash) run() {
 		switch {
 		case next != "":
 			if err := removeFolder(next); err != nil {
-				t.log.Error("Cannot delete what a container has left", "path", next, "err", err)
+				t.log.Error("Failed to delete the files of a container", "path", next, "err", err)
 			}
 			continue
 		case closed:
@@ -150,7 +150,7 @@ func (t *trash) next(now time.Time) (path string, wait time.Duration, closed boo
 	if wait := due.Sub(now); wait > 0 && !t.closed {
 		return "", wait, false
 	}
-	t.waiting[0] = rubbish{}
+	t.waiting[0] = trashEntry{}
 	t.waiting = t.waiting[1:]
 	return first.path, 0, t.closed
 }

@@ -38,20 +38,20 @@ func TestTheTrashIsEmptiedWhenThereIsTime(t *testing.T) {
 	now := time.Now()
 	at := func(d time.Duration) time.Time { return now.Add(d) }
 	cases := map[string]struct {
-		waiting []rubbish
+		waiting []trashEntry
 		started time.Time
 		closed  bool
 		path    string
 		wait    time.Duration
 	}{
 		"nothing is there":                   {},
-		"no container was started of late":   {waiting: []rubbish{{"a", now}, {"b", now}}, started: at(-quietStart), path: "a"},
-		"one was started a moment ago":       {waiting: []rubbish{{"a", now}}, started: at(-quietStart / 4), wait: 3 * quietStart / 4},
-		"it has waited for long":             {waiting: []rubbish{{"a", at(-longestWait)}, {"b", now}}, started: now, path: "a"},
-		"it has waited for nearly too long":  {waiting: []rubbish{{"a", at(time.Millisecond - longestWait)}}, started: now, wait: time.Millisecond},
-		"everything ends":                    {waiting: []rubbish{{"a", now}}, started: now, closed: true, path: "a"},
-		"what an earlier process has left":   {waiting: []rubbish{{"a", time.Time{}}}, started: now, path: "a"},
-		"the clock was set back by a minute": {waiting: []rubbish{{"a", at(time.Minute)}}, started: at(-time.Hour), path: "a"},
+		"no container was started of late":   {waiting: []trashEntry{{"a", now}, {"b", now}}, started: at(-quietStart), path: "a"},
+		"one was started a moment ago":       {waiting: []trashEntry{{"a", now}}, started: at(-quietStart / 4), wait: 3 * quietStart / 4},
+		"it has waited for long":             {waiting: []trashEntry{{"a", at(-longestWait)}, {"b", now}}, started: now, path: "a"},
+		"it has waited for nearly too long":  {waiting: []trashEntry{{"a", at(time.Millisecond - longestWait)}}, started: now, wait: time.Millisecond},
+		"everything ends":                    {waiting: []trashEntry{{"a", now}}, started: now, closed: true, path: "a"},
+		"what an earlier process has left":   {waiting: []trashEntry{{"a", time.Time{}}}, started: now, path: "a"},
+		"the clock was set back by a minute": {waiting: []trashEntry{{"a", at(time.Minute)}}, started: at(-time.Hour), path: "a"},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {

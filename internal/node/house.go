@@ -25,9 +25,6 @@ func (n *Node) runHousekeeping(ctx context.Context) {
 		}
 		n.checkStorage(ctx)
 		if now.Sub(swept) >= sweepEvery {
-			if err := n.retained.Trim(now); err != nil {
-				n.log.Warn("Failed to remove expired logs of deleted pods", "err", err)
-			}
 			n.sweepFiles(ctx)
 			swept = now
 		}

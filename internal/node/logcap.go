@@ -57,11 +57,11 @@ func (n *Node) scanLogs(index *logIndex) {
 	*index = next
 }
 
-// capLogs keeps the logs of all pods, including deleted ones, within Config.LogTotalBytes.
+// capLogs keeps the logs of existing pods within Config.LogTotalBytes. The run archive bounds those of deleted pods.
 func (n *Node) capLogs(index *logIndex) {
 	why := fmt.Sprintf("the logs on this node exceeded %s in total (drover up --max-log-size)", formatBytes(n.cfg.LogTotalBytes))
 	n.scanLogs(index)
-	n.trimLogs(index, index.bytes+n.retained.Bytes()-n.cfg.LogTotalBytes, 0, why)
+	n.trimLogs(index, index.bytes-n.cfg.LogTotalBytes, 0, why)
 }
 
 // trimLogs frees the given number of bytes from files larger than minSize, as far as possible, and returns the bytes freed.

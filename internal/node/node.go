@@ -34,7 +34,6 @@ import (
 	"github.com/drover-dev/drover/internal/node/machine"
 	"github.com/drover-dev/drover/internal/node/objects"
 	"github.com/drover-dev/drover/internal/node/probe"
-	"github.com/drover-dev/drover/internal/node/retain"
 	"github.com/drover-dev/drover/internal/node/runtime"
 	"github.com/drover-dev/drover/internal/node/volume"
 )
@@ -60,7 +59,6 @@ type Node struct {
 	prober          *probe.Prober
 	broadcaster     record.EventBroadcaster
 	events          events
-	retained        *retain.Store
 	neighbours      *neighbours
 	services        *serviceNames
 	prepares        *semaphore
@@ -127,10 +125,6 @@ func New(cfg Config, client kubernetes.Interface, rt *runtime.Mux, serving *tls.
 	n.volumes = volume.New(n.podsDir, cfg.FilesDir, cfg.Name, n.objects, n.clock, n.log)
 	n.neighbours = newNeighbours(n.cfg.IPs, func(id types.UID) string { return filepath.Join(n.volumes.PodDir(id), hostsFile) }, n.clock, n.log)
 	n.prober = probe.New(n.probeExec, n.clock)
-	retained := retain.Bounds{Pods: 500, Bytes: min(1<<30, n.cfg.LogTotalBytes/2), Age: 7 * 24 * time.Hour}
-	if n.retained, err = retain.New(cfg.Dir, retained); err != nil {
-		return nil, err
-	}
 	n.informer = n.newInformer()
 	n.namespaces = coreinformers.NewNamespaceInformer(client, 0, cache.Indexers{})
 	n.services = newServiceNames(n)

@@ -83,13 +83,8 @@ func (n *Node) checkDisk(d *diskWatch) {
 // relieveDisk trims logs or evicts one pod, beginning with whichever uses more space.
 func (n *Node) relieveDisk(d *diskWatch, usage machine.Usage) {
 	victim, needed := n.evictionCandidate(), usage.DiskShortfall()
-	if logged := d.logs.bytes + n.retained.Bytes(); logged > victim.used {
+	if d.logs.bytes > victim.used {
 		needed -= n.trimLogs(&d.logs, needed, logs.TailBytes, "the node was low on disk space")
-		if needed > 0 && needed <= n.retained.Bytes() { // otherwise they would be lost for nothing
-			freed, err := n.retained.Reclaim(needed)
-			n.log.Warn("Deleted retained logs because the node is low on disk space", "bytes", freed, "err", err)
-			needed -= freed
-		}
 	}
 	if needed <= 0 || victim.worker == nil {
 		return

@@ -19,7 +19,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/drover-dev/drover/internal/node/fstree"
 	"github.com/drover-dev/drover/internal/node/logs"
 	"github.com/drover-dev/drover/internal/node/podlife"
 	"github.com/drover-dev/drover/internal/node/runtime"
@@ -212,9 +211,7 @@ func (n *Node) sweepLogs() {
 		if !ours || known[e.Name()] || n.hasWorker(types.UID(uid)) {
 			continue
 		}
-		if err := fstree.Remove(filepath.Join(n.logDir, e.Name())); err != nil {
-			n.log.Warn("Failed to remove the logs of a pod", "err", err)
-		}
+		n.removeLogDir(filepath.Join(n.logDir, e.Name()), nil)
 	}
 }
 

@@ -15,12 +15,11 @@ import (
 	"golang.org/x/sys/unix"
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/drover-dev/drover/internal/core/job"
 	"github.com/drover-dev/drover/internal/node/fstree"
 	"github.com/drover-dev/drover/internal/node/logs"
 	"github.com/drover-dev/drover/internal/node/podlife"
-	"github.com/drover-dev/drover/internal/node/retain"
 	"github.com/drover-dev/drover/internal/node/runtime"
+	"github.com/drover-dev/drover/internal/node/spool"
 )
 
 const (
@@ -311,14 +310,15 @@ func (n *Node) repeatDeletion(ctx context.Context, pod *corev1.Pod) {
 	}
 }
 
-// removeLogs deletes the logs of a pod whose object is gone, unless people may want to know why it failed.
-func (n *Node) removeLogs(pod *corev1.Pod) {
-	if retain.Wanted(pod, job.RetainFailedLogsAnnotation) {
-		if err := n.retained.Keep(pod, logs.PodDir(n.logDir, pod), n.clock.Now()); err != nil {
-			n.log.Warn("Failed to keep the logs of a failed pod", "pod", podKey(pod), "err", err)
-		}
+// removeLogs hands the logs of a deleted pod to the run archive, or deletes them if they are not to be kept.
+func (n *Node) removeLogs(pod *corev1.Pod) { n.removeLogDir(logs.PodDir(n.logDir, pod), pod) }
+
+// removeLogDir is removeLogs for a directory. pod is nil if it was deleted while the node was down.
+func (n *Node) removeLogDir(dir string, pod *corev1.Pod) {
+	if err := spool.In(n.cfg.Dir).Add(dir, pod); err != nil {
+		n.log.Warn("Failed to keep the logs of a deleted pod", "path", dir, "err", err)
 	}
-	if err := fstree.Remove(logs.PodDir(n.logDir, pod)); err != nil {
-		n.log.Warn("Failed to remove the logs of a pod", "pod", podKey(pod), "err", err)
+	if err := fstree.Remove(dir); err != nil {
+		n.log.Warn("Failed to remove the logs of a pod", "err", err)
 	}
 }

@@ -683,7 +683,7 @@ func TestTheNodeObject(t *testing.T) {
 		check(t, "label", "ssd", node.Labels["disk"])
 		check(t, "host name", "n", node.Labels[corev1.LabelHostname])
 		check(t, "limitations", "pods are not isolated from the host and from each other, and have no volumes at their mount paths: not root; "+
-			"limits of CPU are not enforced: ", node.Annotations[annotationLimitations])
+			"CPU limits are not enforced: ", node.Annotations[annotationLimitations])
 		var conditions []string
 		for _, c := range node.Status.Conditions {
 			conditions = append(conditions, string(c.Type))
@@ -749,7 +749,7 @@ func TestConfigValidateNamesEveryProblem(t *testing.T) {
 	if err == nil {
 		t.Fatal("no error")
 	}
-	for _, want := range []string{`name "No Name"`, `dir "" is not absolute`, `"x" is not an IP address`, "bind:", "API server:", "API clients are missing", "must not be negative"} {
+	for _, want := range []string{`name "No Name"`, `dir "" is not absolute`, `"x" is not an IP address`, "bind:", "API server:", "APIClients is required", "must not be negative"} {
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("%q is not in:\n%v", want, err)
 		}

@@ -45,7 +45,7 @@ func openRuntimes(cfg Config, inMemory string, log *slog.Logger) (*runtime.Mux, 
 }
 
 func openImages(cfg Config, log *slog.Logger) (*store.Store, error) {
-	dir := filepath.Join(cfg.Dir, "images")
+	dir := filepath.Join(cfg.Dir, store.DirName)
 	if err := store.Configure(dir, cfg.Registries); err != nil {
 		return nil, err
 	}

@@ -23,6 +23,7 @@ import (
 	"k8s.io/kubernetes/pkg/kubeapiserver/authorizer/modes"
 
 	"github.com/drover-dev/drover/internal/controlplane/inprocess"
+	"github.com/drover-dev/drover/internal/controlplane/runtimeadmission"
 )
 
 // serviceAccountIssuer is what kubeadm and most clusters have; service account tokens carry it.
@@ -98,6 +99,7 @@ func serverOptions(c *Config) (*options.ServerRunOptions, error) {
 	o.ServiceAccountSigningKeyFile = c.Certs.ServiceAccount
 	o.Authorization.Modes = []string{modes.ModeRBAC}
 	o.Admission.GenericAdmission.DisablePlugins = offPlugins
+	runtimeadmission.Register(o.Admission.GenericAdmission, c.Runtime)
 
 	o.KubeletConfig.TLSClientConfig.CAFile = c.Certs.CA
 	o.KubeletConfig.TLSClientConfig.CertFile = c.Certs.KubeletClient

@@ -37,8 +37,6 @@ type Config struct {
 	Hide []string
 	// Runtime is the runtime of pods without a runtimeClassName: runtime.Host (the default) or runtime.OCI.
 	Runtime string
-	// RegistryMirrors are tried before an image's own registry.
-	RegistryMirrors []string
 	// Registries configures access to image registries.
 	Registries store.Registries
 	// ResolvConf is the file that names the upstream servers of cluster DNS. "" means that there are none.

@@ -46,7 +46,7 @@ func TestWhatAContainerWritesToItsRootCounts(t *testing.T) {
 			t.Skip("containers write to the files of the machine itself where it cannot isolate them, and nobody can tell whose they are")
 		}
 		small := script(newPod("small", never, "c: x"), "echo written; exec sleep 600")
-		big := script(newPod("big", never, "c: x"), "dd if=/dev/zero of=/var/tmp/big bs=1M count=4 2>/dev/null; echo written; exec sleep 600")
+		big := script(newPod("big", never, "c: x"), "dd if=/dev/zero of=/tmp/big bs=1M count=4 2>/dev/null; echo written; exec sleep 600")
 		for _, pod := range []*corev1.Pod{small, big} {
 			pod.Spec.Containers[0].Resources = limits("ephemeral-storage", "1Mi")
 			r.create(pod)

@@ -114,7 +114,8 @@ func parseMirror(value string) (endpoint, error) {
 		address = "https://" + address
 	}
 	u, err := url.Parse(address)
-	validRegistry := registry == anyRegistry || registry != "" && reference.DomainRegexp.FindString(registry) == registry
+	_, nameErr := name.NewRegistry(registry, name.StrictValidation)
+	validRegistry := registry == anyRegistry || nameErr == nil && !strings.Contains(registry, anyRegistry)
 	if err != nil || !validRegistry || u.Hostname() == "" || u.Scheme != "http" && u.Scheme != "https" || u.RawQuery+u.Fragment != "" {
 		return endpoint{}, fmt.Errorf("%q is not [REGISTRY=]URL, such as https://mirror.example.com or quay.io=http://localhost:5000", value)
 	}

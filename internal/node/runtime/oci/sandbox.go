@@ -25,7 +25,7 @@ const (
 )
 
 // sandbox holds the paths of what a pod's containers share. For an empty path, a container gets its own.
-type sandbox struct{ ipc, uts, pid, shm string }
+type sandbox struct{ ipc, uts, pid, net, shm string }
 
 // RemoveSandbox implements runtime.Sandboxer.
 func (r *Runtime) RemoveSandbox(ctx context.Context, id string) error {

@@ -91,7 +91,7 @@ func (r *Runtime) namespaces(rec *record, shared sandbox) []specs.LinuxNamespace
 		list = append(list, specs.LinuxNamespace{Type: specs.IPCNamespace, Path: shared.ipc})
 	}
 	if !rec.hostNetwork() {
-		list = append(list, specs.LinuxNamespace{Type: specs.NetworkNamespace, Path: rec.Spec.Sandbox.NetNS})
+		list = append(list, specs.LinuxNamespace{Type: specs.NetworkNamespace, Path: shared.net})
 	}
 	// Under cgroup v1, the runtime shows a container its own limits with bind mounts instead.
 	if r.cgroups.version == 2 {

@@ -48,6 +48,21 @@ func (r *Runtime) startInSandbox(ctx context.Context, spec runtime.Spec) (*conta
 	if err != nil {
 		return nil, fmt.Errorf("creating the pod sandbox: %w", err)
 	}
+	shared.net = spec.Sandbox.NetNS
+	// Opening the namespaces here makes a missing one an error to retry, instead of a failure of the container.
+	for _, path := range []*string{&shared.ipc, &shared.uts, &shared.pid, &shared.net} {
+		if *path == "" {
+			continue
+		}
+		namespace, err := os.Open(*path)
+		if err != nil {
+			return nil, fmt.Errorf("opening a namespace of the pod: %w", err)
+		}
+		defer closeQuietly(namespace)
+		if strings.Contains(*path, ",") { // runc's separator of namespace paths
+			*path = fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), namespace.Fd())
+		}
+	}
 	return r.start(ctx, record{Spec: spec}, shared)
 }
 

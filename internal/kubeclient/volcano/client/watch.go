@@ -75,7 +75,8 @@ func (k *Kind[T, L]) Served(ctx context.Context) error {
 	if _, err := k.List(ctx, metav1.ListOptions{Limit: 1, ResourceVersion: "0"}); err != nil {
 		return err
 	}
-	events, err := k.watching(metav1.ListOptions{}).MaxRetries(0).Stream(ctx) // by itself, client-go would try again after a second
+	// Without a resource version, the watch waits for the watch cache to catch up, which takes 3 s on etcd 3.4.
+	events, err := k.watching(metav1.ListOptions{ResourceVersion: "0"}).MaxRetries(0).Stream(ctx) // by itself, client-go would try again after a second
 	if err != nil {
 		return err
 	}

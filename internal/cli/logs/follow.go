@@ -3,6 +3,7 @@
 package logs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,12 +13,13 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/client-go/kubernetes"
 	"k8s.io/utils/ptr"
 
+	"github.com/drover-dev/drover/internal/cli/datasource"
 	"github.com/drover-dev/drover/internal/cli/feed"
 	"github.com/drover-dev/drover/internal/cli/pick"
 	"github.com/drover-dev/drover/internal/cli/wait"
+	"github.com/drover-dev/drover/internal/query"
 	"github.com/drover-dev/drover/internal/query/workload"
 )
 
@@ -27,28 +29,29 @@ const mostFollowed = 200
 // Follow shows the logs of object's pods as they come, and returns how the work ended once everything is shown. object
 // is its state as the server has just returned it. With o.Failed, a log is shown once it is that of a failure.
 func Follow(ctx context.Context, o *Options, object runtime.Object) (wait.Verdict, error) {
-	client, err := o.Factory.Kubernetes()
+	src, err := datasource.Open(o.Factory)
 	if err != nil {
 		return wait.Verdict{}, err
 	}
+	defer src.Close()
 	namespace, err := o.Factory.Namespace()
 	if err != nil {
 		return wait.Verdict{}, err
 	}
 	if o.Ref.Kind.Name == workload.JobFlow {
-		return followFlow(ctx, o, client, namespace, object)
+		return followFlow(ctx, o, src, namespace, object)
 	}
-	return followJob(ctx, o, client, namespace, object, *newOutput(o.Factory, ptr.Deref(o.Prefix, o.Ref.Kind.ManyPods(object))))
+	return followJob(ctx, o, src, namespace, object, *newOutput(o.Factory, ptr.Deref(o.Prefix, o.Ref.Kind.ManyPods(object))))
 }
 
-func followJob(ctx context.Context, o *Options, client kubernetes.Interface, namespace string, object runtime.Object, out output) (wait.Verdict, error) {
+func followJob(ctx context.Context, o *Options, src *query.Source, namespace string, object runtime.Object, out output) (wait.Verdict, error) {
 	f := &follower{
 		Options:   o,
 		object:    object,
-		client:    client,
+		src:       src,
 		namespace: namespace,
 		selector:  o.Ref.Kind.PodSelector(object),
-		open:      o.opener(client),
+		open:      o.opener(src.Client),
 		out:       &out,
 		progress:  wait.NewProgress(o.Factory, []workload.Ref{o.Ref}),
 		lost:      wait.LostPrinter(o.Factory),
@@ -57,6 +60,9 @@ func followJob(ctx context.Context, o *Options, client kubernetes.Interface, nam
 	}
 	f.progress.Seen = o.Seen
 	v, err := f.run(ctx, object)
+	if err == nil && len(f.seen) == 0 && src.Archive != nil { // its pods were deleted before the watch saw them
+		err = printExisting(ctx, o, src, query.Live(o.Ref.Kind, cmp.Or(v.Object, object)), &out)
+	}
 	if err != nil {
 		return v, pick.Wrap(o.Factory, o.Ref, "following the logs of", err)
 	}
@@ -67,7 +73,7 @@ func followJob(ctx context.Context, o *Options, client kubernetes.Interface, nam
 type follower struct {
 	*Options
 	object    runtime.Object // the work, as it was first
-	client    kubernetes.Interface
+	src       *query.Source
 	namespace string
 	selector  string
 	open      Opener
@@ -89,7 +95,7 @@ func (f *follower) run(ctx context.Context, object runtime.Object) (wait.Verdict
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	defer cancel(nil)
-	quiet := f.progress.Start(ctx, f.client, f.namespace)
+	quiet := f.progress.Start(ctx, f.src.Client, f.namespace)
 	defer quiet()
 	f.out.first = sync.OnceFunc(func() { f.progress.Done(f.Ref) })
 
@@ -115,7 +121,7 @@ func (f *follower) run(ctx context.Context, object runtime.Object) (wait.Verdict
 
 func (f *follower) watchPods(ctx context.Context, cancel context.CancelCauseFunc) error {
 	pods := feed.Feed{
-		Source: workload.Adapt(f.client.CoreV1().Pods(f.namespace)),
+		Source: workload.Adapt(f.src.Client.CoreV1().Pods(f.namespace)),
 		Clock:  f.Factory.Clock,
 		Labels: f.selector,
 		Lost:   f.lost,
@@ -133,7 +139,7 @@ func (f *follower) awaitEnd(ctx context.Context, object runtime.Object) (wait.Ve
 	v := wait.Verdict{Ref: f.Ref}
 	suspended := false
 	work := feed.Feed{
-		Source: f.Ref.Kind.Open(f.client, f.namespace),
+		Source: f.Ref.Kind.Open(f.src.Client, f.namespace),
 		Clock:  f.Factory.Clock,
 		Name:   f.Ref.Name,
 		Known:  object,
@@ -159,7 +165,7 @@ func (f *follower) awaitEnd(ctx context.Context, object runtime.Object) (wait.Ve
 
 // catchUp looks at the pods once more after the end: what the watch tells of them may be behind.
 func (f *follower) catchUp(ctx context.Context, cancel context.CancelCauseFunc) error {
-	list, err := f.client.CoreV1().Pods(f.namespace).List(ctx, metav1.ListOptions{LabelSelector: f.selector})
+	list, err := f.src.Client.CoreV1().Pods(f.namespace).List(ctx, metav1.ListOptions{LabelSelector: f.selector})
 	if err != nil {
 		return fmt.Errorf("listing its pods: %w", err)
 	}
@@ -248,4 +254,13 @@ func (p *followed) container(name string) (position, <-chan struct{}) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return positionOf(p.pod, name, p.final), p.changed
+}
+
+// printExisting prints the logs that w has now, if any.
+func printExisting(ctx context.Context, o *Options, src *query.Source, w *query.Workload, out *output) error {
+	var selected selection
+	if err := selected.add(ctx, o, src, w); err != nil {
+		return err
+	}
+	return selected.print(ctx, o, src, out)
 }

@@ -18,15 +18,16 @@ import (
 	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/utils/ptr"
 
 	"github.com/drover-dev/drover/internal/cli/command"
+	"github.com/drover-dev/drover/internal/cli/datasource"
 	"github.com/drover-dev/drover/internal/cli/pick"
 	"github.com/drover-dev/drover/internal/core/indexset"
-	"github.com/drover-dev/drover/internal/node/retain"
+	"github.com/drover-dev/drover/internal/query"
 	"github.com/drover-dev/drover/internal/query/workload"
 )
 
@@ -64,8 +65,10 @@ func NewCommand(f *command.Factory, run func(context.Context, *Options) error) *
 		Use:   "logs TARGET",
 		Short: "Print the logs of all pods of a workload",
 		Long: `Print the logs of all pods of a Job, Volcano Job or JobFlow, including earlier attempts, ordered by step, task, index
-and age. A standalone cluster also keeps the logs of failed pods that were deleted; they are printed if no pod has
-replaced them, or with --failed or --all.
+and age. For a CronJob, print its latest started run or, with --failed, its latest failed run.
+
+On a standalone cluster, deleted Jobs and pods are read from the run archive. A failed pod that was deleted and
+replaced is printed only with --failed or --all.
 
 TARGET is NAME (a Job) or TYPE/NAME. If the workload can have several pods, each line starts with the completion index,
 "[3] ", or the pod name, "[render-x7k2p] ", plus the container name if the pod has several. Prefixes are coloured on a
@@ -80,6 +83,9 @@ streams at most 200 containers of a Job at a time.
 
   # Why did it fail?
   drover logs render --failed --tail 20
+
+  # Why did the last backup fail?
+  drover logs cronjob/backup --failed
 
   # What did index 3 print, earlier attempts included?
   drover logs render --index 3`,
@@ -115,10 +121,7 @@ func (o *Options) parse(args, indexes []string) error {
 		return command.Usagef("logs takes one NAME or TYPE/NAME, got %d", len(refs))
 	}
 	o.Ref = refs[0]
-	switch {
-	case o.Ref.Kind.PodSelector == nil && o.Ref.Kind.Name != workload.JobFlow:
-		return command.Usagef("a %s has no pods of its own", o.Ref.Kind.Name)
-	case o.Since < 0:
+	if o.Since < 0 {
 		return command.Usagef("--since %s: must not be negative", o.Since)
 	}
 	for _, text := range indexes {
@@ -135,34 +138,25 @@ func (o *Options) parse(args, indexes []string) error {
 	return nil
 }
 
-// Run shows the logs. With o.Follow it returns when the work has ended, otherwise when everything printed so far has
-// been shown.
+// Run prints the logs. With o.Follow it returns when the workload has finished.
 func Run(ctx context.Context, o *Options) error {
-	client, err := o.Factory.Kubernetes()
+	src, err := datasource.Open(o.Factory)
 	if err != nil {
 		return err
 	}
-	namespace, err := o.Factory.Namespace()
-	if err != nil {
-		return err
-	}
-	object, err := o.Ref.Kind.Open(client, namespace).Get(ctx, o.Ref.Name, metav1.GetOptions{})
+	defer src.Close()
+	w, err := o.find(ctx, src)
 	if err != nil {
 		return pick.Explain(ctx, o.Factory, o.Ref, "reading the logs of", err)
 	}
-	if o.Follow {
-		end, err := Follow(ctx, o, object)
+	if o = o.forWorkload(w); o.Follow && !w.Archived {
+		end, err := Follow(ctx, o, w.Object)
 		if err == nil && end.Deleted {
 			o.Factory.Printf("%s was deleted.\n", o.Ref)
 		}
 		return err
 	}
-	if o.Ref.Kind.Name == workload.JobFlow {
-		err = showFlow(ctx, o, client, namespace)
-	} else {
-		err = show(ctx, o, client, namespace, object)
-	}
-	if err != nil {
+	if err := show(ctx, o, src, w); err != nil {
 		return pick.Wrap(o.Factory, o.Ref, "reading the logs of", err)
 	}
 	return nil
@@ -182,41 +176,37 @@ func (o *Options) opener(client kubernetes.Interface) Opener {
 type selection struct {
 	pods    []*corev1.Pod
 	sources []source
-	store   *retain.Store // holds the logs of deleted pods
 }
 
 // show prints the logs that exist now.
-func show(ctx context.Context, o *Options, client kubernetes.Interface, namespace string, object runtime.Object) error {
+func show(ctx context.Context, o *Options, src *query.Source, w *query.Workload) error {
 	var selected selection
-	if err := selected.add(ctx, o, client, namespace, object); err != nil {
+	if err := selected.add(ctx, o, src, w); err != nil {
 		return err
 	}
 	if len(selected.sources) == 0 {
-		return o.nothing(object, selected.pods)
+		return o.nothing(w.Object, selected.pods)
 	}
-	return selected.print(ctx, o, client, namespace, len(selected.sources) > 1 || o.Ref.Kind.ManyPods(object))
+	many := len(selected.sources) > 1 || w.Kind == workload.JobFlow || o.Ref.Kind.ManyPods(w.Object)
+	return selected.print(ctx, o, src, newOutput(o.Factory, ptr.Deref(o.Prefix, many)))
 }
 
-// add appends the pods of object, whose kind is o.Ref.Kind.
-func (sel *selection) add(ctx context.Context, o *Options, client kubernetes.Interface, namespace string, object runtime.Object) error {
-	list, err := client.CoreV1().Pods(namespace).List(ctx, metav1.ListOptions{LabelSelector: o.Ref.Kind.PodSelector(object)})
-	if err != nil {
-		return fmt.Errorf("listing its pods: %w", err)
+// add appends the pods of w.
+func (sel *selection) add(ctx context.Context, o *Options, src *query.Source, w *query.Workload) error {
+	if w.Kind == workload.JobFlow {
+		return sel.addSteps(ctx, o, src, w)
 	}
-	var pods []*corev1.Pod
-	for i := range list.Items {
-		if workload.Owns(object, &list.Items[i]) {
-			pods = append(pods, &list.Items[i])
-		}
+	pods, err := src.LivePods(ctx, w)
+	if err != nil {
+		return err
 	}
 	gone := map[*corev1.Pod]bool{}
-	kept, store := o.retained(namespace, object, pods)
-	for _, pod := range kept {
+	for _, pod := range o.deletedPods(ctx, src, w, pods) {
 		gone[pod] = true
 		pods = append(pods, pod)
 	}
 	slices.SortFunc(pods, inOrder)
-	sel.pods, sel.store = append(sel.pods, pods...), cmp.Or(store, sel.store)
+	sel.pods = append(sel.pods, pods...)
 	for _, pod := range pods {
 		sel.sources = append(sel.sources, o.sources(pod, gone[pod])...)
 	}
@@ -224,19 +214,22 @@ func (sel *selection) add(ctx context.Context, o *Options, client kubernetes.Int
 }
 
 // print prints the logs one after the other. Several are opened ahead, so that their requests overlap.
-func (sel *selection) print(ctx context.Context, o *Options, client kubernetes.Interface, namespace string, prefixByDefault bool) error {
-	sources, out := sel.sources, newOutput(o.Factory, ptr.Deref(o.Prefix, prefixByDefault))
+func (sel *selection) print(ctx context.Context, o *Options, src *query.Source, out *output) error {
+	sources := sel.sources
 	type opened struct {
 		log io.ReadCloser
 		err error
 	}
-	open := o.opener(client)
+	open := o.opener(src.Client)
 	var failures []error
 	err := ahead(ctx, len(sources), func(ctx context.Context, i int) opened {
 		if sources[i].gone {
-			return opened{o.openRetained(ctx, sel.store, sources[i]), nil}
+			return opened{o.openRetained(ctx, src.Archive, sources[i]), nil}
 		}
-		log, err := open(ctx, namespace, sources[i].pod.Name, o.podLogOptions(sources[i]))
+		log, err := open(ctx, sources[i].pod.Namespace, sources[i].pod.Name, o.podLogOptions(sources[i]))
+		if apierrors.IsNotFound(err) && src.Archive != nil { // deleted since it was listed
+			return opened{o.openRetained(ctx, src.Archive, sources[i]), nil}
+		}
 		return opened{log, err}
 	}, func(i int, from opened) error {
 		s, err := sources[i], from.err

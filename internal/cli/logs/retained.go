@@ -10,30 +10,33 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/runtime"
 
-	"github.com/drover-dev/drover/internal/cli/gone"
+	"github.com/drover-dev/drover/internal/archive"
+	"github.com/drover-dev/drover/internal/core/podstate"
 	nodelogs "github.com/drover-dev/drover/internal/node/logs"
-	"github.com/drover-dev/drover/internal/node/retain"
+	"github.com/drover-dev/drover/internal/query"
 	"github.com/drover-dev/drover/internal/query/workload"
 )
 
-// retained returns the pods of object that are gone and whose logs the standalone node has kept, as they have not ended well. Those that
-// have been replaced by one of live are left out, unless failures or everything is asked for. What cannot be read is told, and is no
-// reason not to show the rest.
-func (o *Options) retained(namespace string, object runtime.Object, live []*corev1.Pod) ([]*corev1.Pod, *retain.Store) {
-	kept, store, err := gone.Pods(o.Factory, namespace, object)
+// deletedPods returns the archived pods of w that the options select. An unreadable archive is reported, but does not hide live logs.
+func (o *Options) deletedPods(ctx context.Context, src *query.Source, w *query.Workload, live []*corev1.Pod) []*corev1.Pod {
+	pods, err := src.DeletedPods(ctx, w, live, 0)
 	if err != nil {
 		o.Factory.Printf("Cannot read the logs of deleted pods: %v\n", err)
-		return nil, nil
 	}
-	var pods []*corev1.Pod
-	for _, p := range kept {
-		if o.All || o.Failed || !replaced(p, live) {
-			pods = append(pods, p)
+	anyFailed := workload.LastFailed(slices.Concat(live, pods)) != nil
+	return slices.DeleteFunc(pods, func(p *corev1.Pod) bool {
+		switch {
+		case !archive.KeepsLogs(p):
+			return true
+		case p.Status.Phase != corev1.PodSucceeded || podstate.Restarts(p) > 0:
+			return !o.All && !o.Failed && replaced(p, live)
+		case o.Failed: // a Job that fails at its deadline may have only pods that exited cleanly on SIGTERM
+			return w.State != query.Failed || anyFailed
+		default:
+			return !o.All && slices.ContainsFunc(live, func(l *corev1.Pod) bool { return l.Name == p.Name })
 		}
-	}
-	return pods, store
+	})
 }
 
 // replaced reports whether one of live does the work of a pod that is gone.
@@ -49,7 +52,7 @@ func replaced(gone *corev1.Pod, live []*corev1.Pod) bool {
 }
 
 // openRetained opens the log of a pod that is gone.
-func (o *Options) openRetained(ctx context.Context, store *retain.Store, s source) io.ReadCloser {
+func (o *Options) openRetained(ctx context.Context, store *archive.Reader, s source) io.ReadCloser {
 	options := nodelogs.Options{Timestamps: o.Timestamps}
 	if o.Tail >= 0 {
 		options.Tail = &o.Tail
@@ -60,7 +63,7 @@ func (o *Options) openRetained(ctx context.Context, store *retain.Store, s sourc
 	return openStore(ctx, store, s, options)
 }
 
-func openStore(ctx context.Context, store *retain.Store, s source, options nodelogs.Options) io.ReadCloser {
+func openStore(ctx context.Context, store *archive.Reader, s source, options nodelogs.Options) io.ReadCloser {
 	read, write := io.Pipe()
 	go func() { write.CloseWithError(store.Log(ctx, s.pod, s.container, s.previous, options, write)) }()
 	return read
@@ -76,7 +79,7 @@ func (o *Options) tellEnd(s source) {
 	if s.previous {
 		end = status.LastTerminationState.Terminated
 	}
-	if end != nil {
+	if end != nil && end.ExitCode != 0 {
 		o.Factory.Printf("Pod %s is gone; its container %s ended with %s\n", s.pod.Name, s.container, exitText(end))
 	}
 }

@@ -14,6 +14,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/drover-dev/drover/internal/archive"
 	nodelogs "github.com/drover-dev/drover/internal/node/logs"
 )
 
@@ -227,15 +228,15 @@ func (t *tail) read(ctx context.Context, opts *corev1.PodLogOptions) (shown bool
 	return t.copy(log)
 }
 
-// showRetained shows what the node has kept of a run whose pod is gone, if it has.
+// showRetained prints the archived log of a run whose pod was deleted, if there is one.
 func (t *tail) showRetained(ctx context.Context, run int32) error {
-	kept, store := t.retained(t.namespace, t.object, nil)
-	for _, pod := range kept {
-		status := containerStatus(pod, t.container)
-		if pod.UID != t.pod.UID || status == nil {
-			continue
-		}
-		_, err := t.copy(openStore(ctx, store, source{pod: pod, container: t.container, previous: run < status.RestartCount}, nodelogs.Options{Timestamps: true}))
+	pod := t.live.state()
+	status := containerStatus(pod, t.container)
+	if t.src.Archive == nil || status == nil {
+		return nil
+	}
+	s := source{pod: pod, container: t.container, previous: run < status.RestartCount}
+	if _, err := t.copy(openStore(ctx, t.src.Archive, s, nodelogs.Options{Timestamps: true})); !errors.Is(err, archive.ErrLogUnavailable) {
 		return err
 	}
 	return nil

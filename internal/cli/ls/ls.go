@@ -27,6 +27,7 @@ import (
 	"github.com/drover-dev/drover/internal/cli/pick"
 	"github.com/drover-dev/drover/internal/cli/printer"
 	"github.com/drover-dev/drover/internal/cli/wait"
+	"github.com/drover-dev/drover/internal/query"
 	"github.com/drover-dev/drover/internal/query/workload"
 )
 
@@ -39,6 +40,9 @@ type Options struct {
 	AllNamespaces bool
 	Watch         bool
 	NoHeaders     bool
+	Failed        bool          // only failed runs
+	Since         time.Duration // only runs that were active within this time; 0: all
+	Limit         int           // of archived runs of each kind; 0: defaultLimit
 	Output        *printer.Flags
 }
 
@@ -69,12 +73,17 @@ STATUS of a Job:
 
 A list of only CronJobs shows their schedules. LAST is the age of the last scheduled time that started a Job, RESULT is
 that Job's result, and NEXT is the time until the next start, "never", or "unreadable" for an invalid schedule.
+
+On a standalone cluster, --failed and --since also list deleted runs from the run archive, marked "(archived)".
 For custom columns, use "drover kubectl get".
 
 ` + command.ExitCodesHelp(command.ExitOK, command.ExitFailed, command.ExitDeleted, command.ExitUsage, command.ExitUnreachable),
 		Example: `  # List all workloads, then watch them
   drover ls
   drover ls -w
+
+  # What failed since yesterday?
+  drover ls --failed --since 24h
 
   # The names of all Jobs of a batch, in all namespaces
   drover ls jobs -A -l batch=nightly -o name`,
@@ -91,6 +100,9 @@ For custom columns, use "drover kubectl get".
 	cmd.Flags().BoolVarP(&o.AllNamespaces, "all-namespaces", "A", false, "in all namespaces")
 	cmd.Flags().BoolVarP(&o.Watch, "watch", "w", false, "watch for changes until interrupted")
 	cmd.Flags().BoolVar(&o.NoHeaders, "no-headers", false, "omit the column headers")
+	cmd.Flags().BoolVar(&o.Failed, "failed", false, "list only failed runs, including archived ones")
+	cmd.Flags().Func("since", "list only runs that were active within this `duration`, such as 24h or 7d, including archived ones", o.setSince)
+	cmd.Flags().IntVar(&o.Limit, "limit", 0, fmt.Sprintf("maximum number of archived runs of each type (default %d)", defaultLimit))
 	o.Output.AddFlags(cmd)
 	return cmd
 }
@@ -107,6 +119,12 @@ func (o *Options) parse(args []string) error {
 		return err
 	}
 	switch {
+	case o.searchesRuns() && (o.Watch || len(o.Names) > 0):
+		return command.Usagef("--failed and --since cannot be combined with --watch or names")
+	case o.searchesRuns() && len(o.Kinds) == 1 && o.Kinds[0].Endless:
+		return command.Usagef("--failed and --since list runs, not CronJobs: omit the type, or use drover history NAME")
+	case o.Limit < 0 || o.Limit > 0 && !o.searchesRuns():
+		return command.Usagef("--limit %d: must be positive, and needs --failed or --since", o.Limit)
 	case len(o.Names) > 0 && o.AllNamespaces:
 		return command.Usagef("names are looked up in one namespace: omit --all-namespaces")
 	case len(o.Names) > 0 && o.Selector != "":
@@ -176,8 +194,9 @@ type lister struct {
 
 // row is one listed object.
 type row struct {
-	kind   *workload.Kind
-	object runtime.Object
+	kind     *workload.Kind
+	object   runtime.Object
+	archived *query.Workload // nil for an object that exists
 }
 
 func (r row) meta() metav1.Object { return r.object.(metav1.Object) }
@@ -199,7 +218,7 @@ func (l *lister) list(ctx context.Context) ([]row, error) {
 			if err != nil {
 				return nil, pick.Explain(ctx, f, workload.Ref{Kind: kind, Name: name}, "listing", err)
 			}
-			rows = append(rows, row{kind, o})
+			rows = append(rows, row{kind: kind, object: o})
 		}
 		if len(l.Names) > 0 {
 			continue
@@ -209,11 +228,16 @@ func (l *lister) list(ctx context.Context) ([]row, error) {
 			return nil, fmt.Errorf("listing %s%s: %w", kind.Plural, inNamespace(namespace), err)
 		}
 		err = meta.EachListItem(list, func(o runtime.Object) error {
-			rows = append(rows, row{kind, o})
+			rows = append(rows, row{kind: kind, object: o})
 			return nil
 		})
 		if err != nil {
 			return nil, fmt.Errorf("listing %s%s: %w", kind.Plural, inNamespace(namespace), err)
+		}
+	}
+	if l.searchesRuns() {
+		if rows, err = l.searchRuns(ctx, namespace, rows); err != nil {
+			return nil, err
 		}
 	}
 	if len(l.Names) == 0 {
@@ -248,6 +272,9 @@ func (l *lister) print(rows []row) error {
 		var plurals []string
 		for _, kind := range l.Kinds {
 			plurals = append(plurals, kind.Plural)
+		}
+		if l.searchesRuns() {
+			plurals = []string{"matching runs"}
 		}
 		l.Factory.Printf("No %s%s.\n", strings.Join(plurals, " or "), inNamespace(namespace))
 		return nil
@@ -290,7 +317,7 @@ func (l *lister) printOne(r row) error {
 // addRow adds a line to the table, which it begins if need be. status replaces the object's own if it is not "".
 func (l *lister) addRow(r row, status string) {
 	wide := l.Output.Format() == printer.Wide
-	own := len(l.Kinds) == 1 && l.Kinds[0].Columns != nil
+	own := len(l.Kinds) == 1 && l.Kinds[0].Columns != nil && !l.searchesRuns()
 	if l.table == nil {
 		var headers []string
 		if !l.NoHeaders {
@@ -316,6 +343,9 @@ func (l *lister) addRow(r row, status string) {
 	}
 	now := l.Factory.Clock.Now().In(l.Factory.ControllerZone())
 	s := r.kind.Summarize(r.object)
+	if w := r.archived; w != nil {
+		s.Status, s.Ended = w.Status()+" (archived)", w.End
+	}
 	cells := []string{r.meta().GetName(), r.kind.Shown(), cmp.Or(status, s.Status), s.Done, strconv.Itoa(s.Retries), ran(s, now), age(r.meta(), now)}
 	if r.kind.Endless {
 		cells[4] = "" // its pods are those of others
@@ -429,19 +459,19 @@ func (s *screen) show(kind *workload.Kind, e feed.Event) error {
 		s.present = nil
 		return s.flushLocked()
 	case s.unsynced > 0: // an object may change while other kinds are still being listed
-		r := row{kind, e.Object}
+		r := row{kind: kind, object: e.Object}
 		s.present = slices.DeleteFunc(s.present, func(old row) bool { return old.meta().GetUID() == r.meta().GetUID() })
 		if e.Type == feed.Present {
 			s.present = append(s.present, r)
 		}
 		return nil
 	case e.Type == feed.Gone:
-		if err := s.printLocked(row{kind, e.Object}, "Deleted"); err != nil {
+		if err := s.printLocked(row{kind: kind, object: e.Object}, "Deleted"); err != nil {
 			return err
 		}
 		return s.flushLocked()
 	}
-	if err := s.printLocked(row{kind, e.Object}, ""); err != nil {
+	if err := s.printLocked(row{kind: kind, object: e.Object}, ""); err != nil {
 		return err
 	}
 	return s.flushLocked()

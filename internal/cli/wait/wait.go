@@ -24,9 +24,11 @@ import (
 
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/cli/command"
+	"github.com/drover-dev/drover/internal/cli/datasource"
 	"github.com/drover-dev/drover/internal/cli/feed"
-	"github.com/drover-dev/drover/internal/cli/gone"
 	"github.com/drover-dev/drover/internal/cli/pick"
+	"github.com/drover-dev/drover/internal/cli/printer"
+	"github.com/drover-dev/drover/internal/query"
 	"github.com/drover-dev/drover/internal/query/workload"
 )
 
@@ -260,11 +262,17 @@ func deletedAtOnce(o runtime.Object) bool {
 
 // Explain prints the reason of a failure to standard error, and how the last pod failed.
 func Explain(ctx context.Context, f *command.Factory, client kubernetes.Interface, namespace string, v Verdict) {
+	src, err := datasource.Open(f)
+	if err != nil {
+		return
+	}
+	defer src.Close()
+	warnOfLostOutput(ctx, f, src, namespace, v)
 	if v.Code() != command.ExitFailed {
 		return
 	}
 	why := v.Summary.Message
-	pod := lastFailed(ctx, f, client, namespace, v)
+	pod := lastFailed(ctx, src, client, namespace, v)
 	if pod != nil && !strings.Contains(why, pod.Name) { // else it is told already
 		if why != "" {
 			why += "; "
@@ -278,7 +286,7 @@ func Explain(ctx context.Context, f *command.Factory, client kubernetes.Interfac
 
 // lastFailed returns the pod that failed last, also if it is gone; nil if it is not known or cannot be read. Those of a Job that is past its
 // deadline did not fail: it has stopped them.
-func lastFailed(ctx context.Context, f *command.Factory, client kubernetes.Interface, namespace string, v Verdict) *corev1.Pod {
+func lastFailed(ctx context.Context, src *query.Source, client kubernetes.Interface, namespace string, v Verdict) *corev1.Pod {
 	if v.Ref.Kind.PodSelector == nil || strings.HasSuffix(v.Summary.Status, batchv1.JobReasonDeadlineExceeded) {
 		return nil
 	}
@@ -288,13 +296,14 @@ func lastFailed(ctx context.Context, f *command.Factory, client kubernetes.Inter
 	if err != nil {
 		return nil
 	}
-	pods, _, _ := gone.Pods(f, namespace, v.Object)
+	var pods []*corev1.Pod
 	for i := range list.Items {
 		if workload.Owns(v.Object, &list.Items[i]) {
 			pods = append(pods, &list.Items[i])
 		}
 	}
-	return workload.LastFailed(pods)
+	deleted, _ := src.DeletedPods(ctx, query.Live(v.Ref.Kind, v.Object), pods, podsLookedAt)
+	return workload.LastFailed(append(deleted, pods...))
 }
 
 // severity orders the exit codes of verdicts; see the help text.
@@ -335,3 +344,21 @@ func WithTimeout(ctx context.Context, d time.Duration) (context.Context, context
 
 // TimedOut reports whether a context of WithTimeout has ended because its time was over.
 func TimedOut(ctx context.Context) bool { return errors.Is(context.Cause(ctx), errTimeout) }
+
+// warnOfLostOutput reports file writes and log lines that a standalone node has discarded. It checks only the first pods.
+func warnOfLostOutput(ctx context.Context, f *command.Factory, src *query.Source, namespace string, v Verdict) {
+	if src.Archive == nil || v.Object == nil || v.Ref.Kind.PodSelector == nil {
+		return
+	}
+	list, err := src.Client.CoreV1().Pods(namespace).List(ctx, metav1.ListOptions{LabelSelector: v.Ref.Kind.PodSelector(v.Object), Limit: podsLookedAt})
+	if err != nil {
+		return
+	}
+	pods := make([]*corev1.Pod, len(list.Items))
+	for i := range pods {
+		pods[i] = &list.Items[i]
+	}
+	for _, warning := range src.OutputWarnings(ctx, pods) {
+		f.Printf("Warning: %s\n", printer.Escape(warning))
+	}
+}

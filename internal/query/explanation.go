@@ -1,0 +1,188 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package query
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/duration"
+	"k8s.io/utils/ptr"
+
+	"github.com/drover-dev/drover/internal/core/gang"
+	"github.com/drover-dev/drover/internal/core/vcjob"
+	"github.com/drover-dev/drover/internal/query/explain"
+	"github.com/drover-dev/drover/internal/query/workload"
+)
+
+// Explain returns the text of "drover explain" for a live or archived workload.
+func (s *Source) Explain(ctx context.Context, w *Workload) (string, error) {
+	var r explain.Report
+	var err error
+	switch {
+	case w.isCron():
+		err = s.explainCron(ctx, &r, w)
+	case w.Kind == workload.JobFlow:
+		err = s.explainFlow(ctx, &r, w)
+	case w.Archived:
+		err = s.explainArchived(ctx, &r, w)
+	case w.Kind == workload.VCJob:
+		err = s.explainVolcanoJob(ctx, &r, w)
+	default:
+		err = s.explainJob(ctx, &r, w)
+	}
+	return r.String(), err
+}
+
+func (s *Source) explainJob(ctx context.Context, r *explain.Report, w *Workload) error {
+	v, err := explain.ObserveJob(ctx, s.Client, w.Namespace, w.Name, s.Clock.Now())
+	if err != nil {
+		return err
+	}
+	v.MaxPendingPods = s.MaxPendingPods
+	v.Gone, _ = s.DeletedPods(ctx, w, v.Pods, maxAttempts) // a broken archive must not hide the live state
+	r.WriteString(explain.JobText(v))
+	s.addOutputWarnings(ctx, r, slices.Concat(v.Pods, v.Gone))
+	return nil
+}
+
+func (s *Source) explainVolcanoJob(ctx context.Context, r *explain.Report, w *Workload) error {
+	o, err := explain.Observe(ctx, s.Client, w.Namespace, w.Name, s.Clock.Now())
+	if err != nil {
+		return err
+	}
+	o.Options.MaxPendingPods = s.MaxPendingPods
+	r.WriteString(explain.Text(o))
+	deleted, _ := s.DeletedPods(ctx, w, o.Pods, maxAttempts) // as in explainJob
+	s.addPodResults(ctx, r, slices.Concat(o.Pods, deleted))
+	var preemptions, others []corev1.Event
+	for _, e := range s.events(ctx, w) {
+		switch e.Reason {
+		case gang.ReasonPreempted:
+			preemptions = append(preemptions, e)
+		case vcjob.ReasonPodGroupPending: // the status has the current message
+		default:
+			others = append(others, e)
+		}
+	}
+	r.Warning(workload.NewestWarning(preemptions), o.Now)
+	r.Warning(workload.NewestWarning(others), o.Now)
+	return nil
+}
+
+func (s *Source) explainArchived(ctx context.Context, r *explain.Report, w *Workload) error {
+	addHeadline(r, w)
+	if j, ok := w.Object.(*batchv1.Job); ok && ptr.Deref(j.Status.FailedIndexes, "") != "" {
+		r.Line("failures", "failed indexes: %s", *j.Status.FailedIndexes)
+	}
+	pods, err := s.DeletedPods(ctx, w, nil, maxAttempts)
+	s.addPodResults(ctx, r, pods)
+	return err
+}
+
+// explainFlow lists the steps of a JobFlow, and then explains those that failed.
+func (s *Source) explainFlow(ctx context.Context, r *explain.Report, w *Workload) error {
+	steps, err := s.FlowSteps(ctx, w)
+	if err != nil {
+		return err
+	}
+	addHeadline(r, w)
+	for _, step := range steps {
+		r.Line("step", "%s: %s", step.Name, step.describe())
+	}
+	if w.End.IsZero() {
+		r.Warning(workload.NewestWarning(s.events(ctx, w)), s.Clock.Now())
+	}
+	for _, step := range steps {
+		if step.Workload != nil && (step.state() == Failed || step.state() == Canceled) {
+			if err := s.addExplanation(ctx, r, step.Workload.Ref); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// explainCron explains a CronJob, and then its last finished run.
+func (s *Source) explainCron(ctx context.Context, r *explain.Report, w *Workload) error {
+	target := workload.Ref{Kind: workload.Lookup(w.Kind), Name: w.Name}
+	text, err := explain.CronJob(ctx, s.Client, w.Namespace, target, s.Clock.Now().In(s.Zone))
+	if err != nil {
+		return err
+	}
+	r.WriteString(text)
+	runs, err := s.CronRuns(ctx, w.Ref, Filter{Limit: recentInList})
+	if err != nil {
+		r.Line("warning", "its runs cannot be read: %v", err)
+	}
+	if i := slices.IndexFunc(runs, func(run Run) bool { return !run.End.IsZero() }); i >= 0 {
+		return s.addExplanation(ctx, r, runs[i].Ref)
+	}
+	return nil
+}
+
+// addExplanation appends the explanation of another run, unless that has just been deleted.
+func (s *Source) addExplanation(ctx context.Context, r *explain.Report, ref Ref) error {
+	w, err := s.Find(ctx, ref)
+	if err == nil {
+		var text string
+		text, err = s.Explain(ctx, w)
+		r.WriteString("\n" + text)
+	}
+	if apierrors.IsNotFound(err) {
+		return nil
+	}
+	return err
+}
+
+// Status returns the status of w as lists show it.
+func (w *Workload) Status() string {
+	summary := workload.Lookup(w.Kind).Summarize(w.Object)
+	if w.Archived && !summary.Outcome.Ended() {
+		return "Deleted"
+	}
+	return summary.Status
+}
+
+func addHeadline(r *explain.Report, w *Workload) {
+	fmt.Fprintf(r, "%s is %s", w.Name, w.Status())
+	if !w.End.IsZero() {
+		fmt.Fprintf(r, ", finished at %s after %s", w.End.UTC().Format(time.RFC3339), duration.HumanDuration(w.End.Sub(w.Start)))
+	}
+	r.WriteString("\n")
+	if w.Archived {
+		r.Line("archived", "the object was deleted; this is its record in the run archive")
+	}
+	if w.Cause != "" {
+		r.Line("because", "%s", w.Cause)
+	}
+	r.Line("done", "%s", w.Progress)
+}
+
+func (s *Source) addPodResults(ctx context.Context, r *explain.Report, pods []*corev1.Pod) {
+	if p := workload.LastFailed(pods); p != nil {
+		r.Line("failed", "pod %s: %s", p.Name, workload.PodFailure(p))
+	}
+	s.addOutputWarnings(ctx, r, pods)
+}
+
+func (s *Source) addOutputWarnings(ctx context.Context, r *explain.Report, pods []*corev1.Pod) {
+	for _, warning := range s.OutputWarnings(ctx, pods) {
+		r.Line("discarded", "%s", warning)
+	}
+}
+
+// events returns the events of w. An explanation is still useful without them, so it ignores errors.
+func (s *Source) events(ctx context.Context, w *Workload) []corev1.Event {
+	list, err := s.Client.CoreV1().Events(w.Namespace).List(ctx, metav1.ListOptions{FieldSelector: "involvedObject.uid=" + w.UID})
+	if err != nil {
+		return nil
+	}
+	return list.Items
+}

@@ -1,0 +1,197 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package query
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/watch"
+	"k8s.io/client-go/tools/cache"
+
+	"github.com/drover-dev/drover/internal/query/workload"
+)
+
+// crdPoll is how often an Index checks whether a missing CRD has been installed.
+const crdPoll = 5 * time.Second
+
+// Index lists runs and schedules. It caches a summary of every workload, and no pods. It is safe for concurrent use.
+type Index struct {
+	*Source
+	fallback string
+	caches   []*kindCache
+	cancel   context.CancelFunc
+	running  sync.WaitGroup
+}
+
+// kindCache holds an entry for each object of one kind.
+type kindCache struct {
+	informer cache.SharedIndexInformer
+	lastErr  atomic.Pointer[error] // of the last list or watch request
+}
+
+// entry is the cached form of a workload.
+type entry struct {
+	metav1.ObjectMeta
+	run  Run
+	cron *cronFacts // CronJobs only
+}
+
+// NewIndex watches the workloads of all namespaces or, if that is forbidden, of the fallback namespace. It omits kinds that the cluster
+// lacks or that the user may not list, and returns once its caches have synced. The caller must call Stop.
+func NewIndex(ctx context.Context, s *Source, fallback string) (*Index, error) {
+	ix := &Index{Source: s, fallback: fallback}
+	ctx, ix.cancel = context.WithCancel(ctx)
+	if err := ix.start(ctx); err != nil {
+		ix.Stop()
+		return nil, err
+	}
+	return ix, nil
+}
+
+// Stop stops the watches and waits for them.
+func (ix *Index) Stop() {
+	ix.cancel()
+	ix.running.Wait()
+}
+
+func (ix *Index) start(ctx context.Context) error {
+	var forbidden error
+	for _, kind := range workload.Kinds() {
+		var client workload.Client
+		err := ix.inAllowedScope(func(namespace string) error {
+			client = kind.Open(ix.Client, namespace)
+			_, err := client.List(ctx, metav1.ListOptions{Limit: 1})
+			return err
+		})
+		if apierrors.IsForbidden(err) {
+			forbidden = cmp.Or(forbidden, err)
+			continue
+		}
+		if err != nil {
+			return fmt.Errorf("listing %s: %w", kind.Plural, err)
+		}
+		c := &kindCache{}
+		c.informer = cache.NewSharedIndexInformer(c.listWatch(client), nil, 0, nil)
+		if err := c.informer.SetTransform(func(o any) (any, error) { return ix.toEntry(kind, o), nil }); err != nil {
+			return err
+		}
+		ix.caches = append(ix.caches, c)
+		ix.running.Go(func() { c.informer.RunWithContext(ctx) })
+	}
+	if len(ix.caches) == 0 {
+		return forbidden
+	}
+	for _, c := range ix.caches {
+		if !cache.WaitForCacheSync(ctx.Done(), c.informer.HasSynced) {
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+// inAllowedScope calls list for all namespaces and, if that is forbidden, for the fallback namespace.
+func (ix *Index) inAllowedScope(list func(namespace string) error) error {
+	if err := list(metav1.NamespaceAll); !apierrors.IsForbidden(err) {
+		return err
+	}
+	return list(ix.fallback)
+}
+
+func (ix *Index) toEntry(kind *workload.Kind, object any) any {
+	o, ok := object.(workload.Object)
+	if !ok {
+		return object // already converted
+	}
+	e := &entry{
+		ObjectMeta: metav1.ObjectMeta{Namespace: o.GetNamespace(), Name: o.GetName(), ResourceVersion: o.GetResourceVersion()},
+		run:        liveRun(kind, o),
+	}
+	if kind.Cron != nil {
+		e.cron = ix.readCron(kind, o)
+	}
+	return e
+}
+
+// listThenWatch turns streaming lists off: the watch of a missing CRD would never end its initial events.
+type listThenWatch struct{ *cache.ListWatch }
+
+func (listThenWatch) IsWatchListSemanticsUnSupported() bool { return true }
+
+func (c *kindCache) listWatch(client workload.Client) cache.ListerWatcher {
+	return listThenWatch{&cache.ListWatch{
+		ListWithContextFunc: func(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
+			list, err := client.List(ctx, options)
+			c.lastErr.Store(&err)
+			return list, err
+		},
+		WatchFuncWithContext: func(ctx context.Context, options metav1.ListOptions) (watch.Interface, error) {
+			w, err := client.Watch(ctx, options)
+			c.lastErr.Store(&err)
+			if _, missingCRD := w.(*watch.FakeWatcher); missingCRD {
+				time.AfterFunc(crdPoll, w.Stop)
+			}
+			return w, err
+		},
+	}}
+}
+
+// snapshot is the cached state of one namespace or of all, sorted by namespace and name.
+type snapshot struct {
+	runs  []*Run
+	crons []*cronFacts
+}
+
+// snapshot fails while the API server is unreachable, so that stale state is not shown as current.
+func (ix *Index) snapshot(namespace string) (*snapshot, error) {
+	var entries []*entry
+	for _, c := range ix.caches {
+		if err := *c.lastErr.Load(); err != nil && apierrors.ReasonForError(err) == metav1.StatusReasonUnknown || apierrors.IsUnauthorized(err) {
+			return nil, fmt.Errorf("watching the cluster: %w", err)
+		}
+		for _, o := range c.informer.GetStore().List() {
+			if e := o.(*entry); namespace == "" || e.Namespace == namespace {
+				entries = append(entries, e)
+			}
+		}
+	}
+	slices.SortFunc(entries, func(a, b *entry) int { return compareRefs(a.run.Ref, b.run.Ref) })
+	var s snapshot
+	for _, e := range entries {
+		if e.cron != nil {
+			s.crons = append(s.crons, e.cron)
+		} else {
+			s.runs = append(s.runs, &e.run)
+		}
+	}
+	return &s, nil
+}
+
+// Namespaces returns the sorted names of the cluster's namespaces or, if listing them is forbidden, of those with workloads.
+func (ix *Index) Namespaces(ctx context.Context) ([]string, error) {
+	names := map[string]bool{cmp.Or(ix.fallback, metav1.NamespaceDefault): true}
+	list, err := ix.Client.CoreV1().Namespaces().List(ctx, metav1.ListOptions{})
+	switch {
+	case err == nil:
+		for i := range list.Items {
+			names[list.Items[i].Name] = true
+		}
+	case !apierrors.IsForbidden(err):
+		return nil, fmt.Errorf("listing namespaces: %w", err)
+	}
+	for _, c := range ix.caches {
+		for _, o := range c.informer.GetStore().List() {
+			names[o.(*entry).Namespace] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(names)), nil
+}

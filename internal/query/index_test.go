@@ -1,0 +1,217 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package query
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/resource"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/client-go/kubernetes"
+	"k8s.io/client-go/kubernetes/fake"
+	clienttesting "k8s.io/client-go/testing"
+	clocktesting "k8s.io/utils/clock/testing"
+	"k8s.io/utils/ptr"
+
+	"github.com/drover-dev/drover/internal/apis/volcano/batch"
+	"github.com/drover-dev/drover/internal/apis/volcano/scheduling"
+	"github.com/drover-dev/drover/internal/archive"
+	"github.com/drover-dev/drover/internal/cli/clitest"
+	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/vcjob"
+)
+
+var noon = clitest.Epoch.Add(12 * time.Hour) // of a Saturday
+
+func must(tb testing.TB, err error) {
+	tb.Helper()
+	if err != nil {
+		tb.Fatal(err)
+	}
+}
+
+// newIndex returns an Index at noon. It has an archive only if there are deleted objects.
+func newIndex(tb testing.TB, client kubernetes.Interface, deleted ...runtime.Object) *Index {
+	tb.Helper()
+	s := &Source{Client: client, Clock: clocktesting.NewFakePassiveClock(noon), Zone: time.UTC}
+	if len(deleted) > 0 {
+		dir := tb.TempDir()
+		w, err := archive.OpenWriter(tb.Context(), dir)
+		must(tb, err)
+		must(tb, w.Update(tb.Context(), func(tx *archive.Tx) error {
+			for _, o := range deleted {
+				must(tb, tx.Put(o, noon))
+				if p, ok := o.(*corev1.Pod); ok {
+					must(tb, tx.PutLog(p.UID, "main", 0, strings.NewReader("2000-01-01T01:00:00Z stdout F no room left\n")))
+				}
+			}
+			return nil
+		}))
+		must(tb, w.Close())
+		s.Archive = archive.NewReader(dir)
+	}
+	tb.Cleanup(s.Close)
+	ix, err := NewIndex(tb.Context(), s, clitest.Namespace)
+	must(tb, err)
+	tb.Cleanup(ix.Stop)
+	return ix
+}
+
+// finished returns the Job that c started so long after midnight and that ran for a minute.
+func finished(c *batchv1.CronJob, start time.Duration, result func(time.Duration) clitest.JobOption) *batchv1.Job {
+	j := clitest.DueAt(c, start, result(start+time.Minute))
+	j.Status.StartTime = &j.CreationTimestamp
+	return j
+}
+
+func describeRuns(runs []Run) string {
+	var parts []string
+	for _, r := range runs {
+		parts = append(parts, r.Start.UTC().Format("15:04 ")+string(r.State))
+	}
+	return strings.Join(parts, ", ")
+}
+
+// backup returns an hourly CronJob that failed at 1:00 and 4:00, succeeded at 2:00 and missed 3:00, and its three Jobs.
+func backup() (c *batchv1.CronJob, first, second, last *batchv1.Job) {
+	at := func(hour time.Duration) time.Time { return clitest.Epoch.Add(hour * time.Hour) }
+	c = clitest.CronJob("backup", "0 * * * *", clitest.Ledger(
+		cronjob.Tick{Due: at(1), Outcome: cronjob.Started, Result: cronjob.Failed},
+		cronjob.Tick{Due: at(2), Outcome: cronjob.Started, Result: cronjob.Complete},
+		cronjob.Tick{Due: at(3), Outcome: cronjob.MissedAway},
+		cronjob.Tick{Due: at(4), Outcome: cronjob.Started, Result: cronjob.Failed},
+	))
+	return c, finished(c, time.Hour, clitest.Failed), finished(c, 2*time.Hour, clitest.Complete), finished(c, 4*time.Hour, clitest.Failed)
+}
+
+func TestListsShowEachRunOnceWithOrWithoutAnArchive(t *testing.T) {
+	c, first, second, last := backup()
+	const want = "04:00 failed, 03:00 missed, 02:00 succeeded, 01:00 failed"
+	for name, deleted := range map[string][]runtime.Object{"archive": {first, second}, "history": nil} {
+		t.Run(name, func(t *testing.T) {
+			ix := newIndex(t, fake.NewClientset(c, last), deleted...)
+			var paged []Run
+			for offset := range 5 {
+				list, err := ix.Runs(t.Context(), Filter{Offset: offset, Limit: 1})
+				must(t, err)
+				if paged = append(paged, list.Runs...); list.Total != 4 {
+					t.Errorf("total %d, want 4", list.Total)
+				}
+			}
+			schedules, err := ix.Schedules(t.Context(), Filter{}, time.UTC)
+			must(t, err)
+			if runs, recent := describeRuns(paged), describeRuns(schedules.Schedules[0].Recent); runs != want || recent != want {
+				t.Errorf("runs %q, recent %q, want %q", runs, recent, want)
+			}
+			o, err := ix.Overview(t.Context(), Filter{})
+			must(t, err)
+			if diff := cmp.Diff(map[State]int{Failed: 2, Missed: 1, Succeeded: 1}, o.Counts); diff != "" {
+				t.Errorf("counts (-want +got):\n%s", diff)
+			}
+			if len(o.Problems) != 1 || o.Problems[0].Name != last.Name || o.Problems[0].Count != 3 {
+				t.Errorf("problems %+v, want the last Job with a count of 3", o.Problems)
+			}
+			if o.AllLanes != 1 || len(o.Lanes[0].Runs) != 4+12 {
+				t.Errorf("%d lanes, the first with %s", o.AllLanes, describeRuns(o.Lanes[0].Runs))
+			}
+			for _, run := range paged {
+				_, err := ix.Detail(t.Context(), run.Ref)
+				must(t, err)
+			}
+		})
+	}
+}
+
+func TestADeletedRunKeepsItsAttemptsAndLogs(t *testing.T) {
+	j := clitest.Job("j", clitest.Indexed(), clitest.Wanting(3, 3), clitest.Failed(time.Minute))
+	j.Status.CompletedIndexes = "0"
+	namesake := clitest.Job("j")
+	namesake.UID = "newer"
+	ix := newIndex(t, fake.NewClientset(namesake), j, clitest.Pod(j, "j-1", clitest.Index(1), clitest.Ended(3)))
+	ref := Ref{Kind: "job", Namespace: j.Namespace, Name: "j", UID: string(j.UID)}
+	d, err := ix.Detail(t.Context(), ref)
+	must(t, err)
+	if !d.Archived || ptr.Deref(d.ExitCode, 0) != 3 || len(d.Actions) > 0 || len(d.Attempts) != 1 || !strings.Contains(d.Explanation, "ended with 3") {
+		t.Fatalf("detail %+v", d)
+	}
+	if diff := cmp.Diff(map[State]string{Succeeded: "0", Failed: "1"}, d.Indexes); diff != "" {
+		t.Errorf("indexes (-want +got):\n%s", diff)
+	}
+	var log strings.Builder
+	must(t, ix.Logs(t.Context(), ref, d.Attempts[0].Pod, "main", false, 10, &log))
+	if log.String() != "no room left\n" {
+		t.Errorf("log %q", &log)
+	}
+	ref.UID = ""
+	if err := ix.Logs(t.Context(), ref, d.Attempts[0].Pod, "main", false, 10, &log); !apierrors.IsNotFound(err) {
+		t.Errorf("log of another run's pod: %v, want NotFound", err)
+	}
+}
+
+func TestALaneShowsTheWorstRunOfAnInterval(t *testing.T) {
+	c := clitest.CronJob("deleted", "* * * * *")
+	ix := newIndex(t, fake.NewClientset(), finished(c, time.Minute, clitest.Complete), finished(c, 2*time.Minute, clitest.Failed),
+		finished(c, 3*time.Minute, clitest.Complete), finished(c, 10*time.Minute, clitest.Complete))
+	o, err := ix.Overview(t.Context(), Filter{})
+	must(t, err)
+	if got := describeRuns(o.Lanes[0].Runs); got != "00:02 failed, 00:10 succeeded" {
+		t.Errorf("lane %q", got)
+	}
+}
+
+func TestTheHeatMapCountsAWeekOfStartsInTheViewersZone(t *testing.T) {
+	ix := newIndex(t, fake.NewClientset(clitest.CronJob("a", "* * * * *"), clitest.CronJob("b", "@every 30m"), clitest.CronJob("invalid", "x"),
+		clitest.CronJob("c", "45 23 * * 1"), clitest.CronJob("d", "45 23 * * 1")))
+	list, err := ix.Schedules(t.Context(), Filter{Limit: 1}, time.FixedZone("", 5*3600+1800))
+	must(t, err)
+	var want [7][24]int
+	for hour := range 7 * 24 {
+		want[hour/24][hour%24] = 62
+	}
+	want[time.Tuesday][5] += 2
+	if diff := cmp.Diff(want, list.Starts); diff != "" {
+		t.Errorf("starts (-want +got):\n%s", diff)
+	}
+}
+
+func TestPermissionsForOneNamespaceAreEnough(t *testing.T) {
+	client := fake.NewClientset(clitest.Job("j"))
+	client.PrependReactor("list", "*", func(a clienttesting.Action) (bool, runtime.Object, error) {
+		return a.GetNamespace() == "" || a.GetResource().Resource != "jobs", nil, apierrors.NewForbidden(a.GetResource().GroupResource(), "", errors.New("RBAC"))
+	})
+	ix := newIndex(t, client)
+	runs, err := ix.Runs(t.Context(), Filter{})
+	must(t, err)
+	namespaces, err := ix.Namespaces(t.Context())
+	must(t, err)
+	if runs.Total != 1 || !slices.Equal(namespaces, []string{clitest.Namespace}) {
+		t.Fatalf("runs %+v, namespaces %v", runs, namespaces)
+	}
+	_, err = ix.Detail(t.Context(), runs.Runs[0].Ref)
+	must(t, err)
+}
+
+func TestAQueueShowsItsUsageAndWhoWaits(t *testing.T) {
+	q := &scheduling.Queue{ObjectMeta: metav1.ObjectMeta{Name: "default"}}
+	q.Spec.Capability, q.Status.Allocated = corev1.ResourceList{"cpu": resource.MustParse("4")}, corev1.ResourceList{"cpu": resource.MustParse("3")}
+	groups := make([]scheduling.PodGroup, 3)
+	groups[0].Status.Phase, groups[1].Status.Phase = scheduling.GroupRunning, scheduling.GroupCompleted
+	groups[2].OwnerReferences = []metav1.OwnerReference{vcjob.ControllerRef(&batch.Job{ObjectMeta: metav1.ObjectMeta{Name: "train"}})}
+	groups[2].Status.Conditions = []scheduling.PodGroupCondition{{Status: corev1.ConditionTrue, Message: "needs 2 CPUs"}}
+	want := Queue{
+		Name: "default", State: "Open", Usage: []Usage{{"cpu", "3", "4", 0.75}}, Admitted: 1, AllWaiting: 1,
+		Waiting: []Run{{Ref: Ref{Kind: "vcjob", Name: "train"}, State: Pending, Cause: "needs 2 CPUs"}},
+	}
+	if diff := cmp.Diff(want, queueView(q, groups)); diff != "" {
+		t.Errorf("queue (-want +got):\n%s", diff)
+	}
+}

@@ -1,0 +1,140 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package query
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/drover-dev/drover/internal/core/podstate"
+	nodelogs "github.com/drover-dev/drover/internal/node/logs"
+	"github.com/drover-dev/drover/internal/query/workload"
+)
+
+// maxAttempts limits the attempts of a Detail, and the deleted pods that are read to explain a run.
+const maxAttempts = 1000
+
+// LivePods returns the existing pods of w.
+func (s *Source) LivePods(ctx context.Context, w *Workload) ([]*corev1.Pod, error) {
+	selector := workload.Lookup(w.Kind).PodSelector
+	if selector == nil || w.Archived {
+		return nil, nil
+	}
+	list, err := s.Client.CoreV1().Pods(w.Namespace).List(ctx, metav1.ListOptions{LabelSelector: selector(w.Object)})
+	if err != nil {
+		return nil, fmt.Errorf("listing its pods: %w", err)
+	}
+	var pods []*corev1.Pod
+	for i := range list.Items {
+		if workload.Owns(w.Object, &list.Items[i]) {
+			pods = append(pods, &list.Items[i])
+		}
+	}
+	return pods, nil
+}
+
+// DeletedPods returns the archived pods of w that are not among live. It reads up to limit pods (0: all), failed ones first.
+func (s *Source) DeletedPods(ctx context.Context, w *Workload, live []*corev1.Pod, limit int) ([]*corev1.Pod, error) {
+	if s.Archive == nil {
+		return nil, nil
+	}
+	pods, err := s.Archive.Pods(ctx, w.Object.GetUID(), limit)
+	if err != nil {
+		return nil, err
+	}
+	exists := make(map[types.UID]bool, len(live))
+	for _, p := range live {
+		exists[p.UID] = true
+	}
+	return slices.DeleteFunc(pods, func(p *corev1.Pod) bool { return exists[p.UID] }), nil
+}
+
+// Logs writes the last tail lines (0 or less: all) of the log of one container of a run, from the node or else from the archive.
+func (s *Source) Logs(ctx context.Context, ref Ref, pod, container string, previous bool, tail int64, out io.Writer) error {
+	w, err := s.Find(ctx, ref)
+	if err != nil {
+		return err
+	}
+	options := &corev1.PodLogOptions{Container: container, Previous: previous}
+	if tail > 0 {
+		options.TailLines = &tail
+	}
+	if err := s.liveLogs(ctx, w, pod, options, out); !apierrors.IsNotFound(err) {
+		return err
+	}
+	deleted, err := s.DeletedPods(ctx, w, nil, maxAttempts)
+	for _, p := range deleted {
+		if p.Name == pod || deletedPodName(p) == pod {
+			return s.Archive.Log(ctx, p, container, previous, nodelogs.Options{Tail: options.TailLines}, out)
+		}
+	}
+	return cmp.Or(err, notFound("pods", pod))
+}
+
+// deletedPodName tells a deleted pod from its successors: the pods of a Volcano Job reuse their names.
+func deletedPodName(p *corev1.Pod) string { return fmt.Sprintf("%s (%.8s)", p.Name, p.UID) }
+
+func (s *Source) liveLogs(ctx context.Context, w *Workload, name string, options *corev1.PodLogOptions, out io.Writer) error {
+	pods := s.Client.CoreV1().Pods(w.Namespace)
+	pod, err := pods.Get(ctx, name, metav1.GetOptions{})
+	if err != nil {
+		return err
+	}
+	if !workload.Owns(w.Object, pod) {
+		return notFound("pods", name)
+	}
+	stream, err := pods.GetLogs(name, options).Stream(ctx)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(out, stream)
+	return errors.Join(err, stream.Close())
+}
+
+// OutputWarnings reports that the standalone node has discarded file writes or log lines of pods, which may well have succeeded.
+func (s *Source) OutputWarnings(ctx context.Context, pods []*corev1.Pod) (warnings []string) {
+	for _, p := range pods {
+		if message := podstate.DiscardedWrites(p); message != "" {
+			warnings = append(warnings, "pod "+p.Name+": "+message)
+			break
+		}
+	}
+	if len(pods) == 0 {
+		return warnings
+	}
+	const reason = "LogsDropped"
+	events, err := s.Client.CoreV1().Events(pods[0].Namespace).List(ctx, metav1.ListOptions{FieldSelector: "reason=" + reason})
+	if err != nil {
+		return warnings
+	}
+	for i := range events.Items {
+		if e := &events.Items[i]; e.Reason == reason && slices.ContainsFunc(pods, func(p *corev1.Pod) bool { return p.UID == e.InvolvedObject.UID }) {
+			return append(warnings, "pod "+e.InvolvedObject.Name+": "+e.Message)
+		}
+	}
+	return warnings
+}
+
+// exitCodeOf returns the exit code that explains a finished run, or nil.
+func exitCodeOf(state State, pods []*corev1.Pod) *int32 {
+	if state == Succeeded && len(pods) > 0 {
+		return new(int32)
+	}
+	if p := workload.LastFailed(pods); p != nil && state == Failed {
+		for _, status := range slices.Concat(p.Status.ContainerStatuses, p.Status.InitContainerStatuses) {
+			if end := workload.OwnEnd(p, &status); end != nil && end.ExitCode != 0 {
+				return &end.ExitCode
+			}
+		}
+	}
+	return nil
+}

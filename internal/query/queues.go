@@ -1,0 +1,98 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package query
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/drover-dev/drover/internal/apis/volcano/batch"
+	"github.com/drover-dev/drover/internal/apis/volcano/scheduling"
+	"github.com/drover-dev/drover/internal/core/gang"
+	"github.com/drover-dev/drover/internal/query/workload"
+)
+
+const maxWaiting = 100
+
+// Queues lists the Volcano queues by name. The list is empty without Volcano's CRDs or permission to list queues.
+func (ix *Index) Queues(ctx context.Context) ([]Queue, error) {
+	queues, err := workload.Queues(ix.Client).List(ctx, metav1.ListOptions{})
+	if apierrors.IsForbidden(err) {
+		return []Queue{}, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("listing queues: %w", err)
+	}
+	items := queues.(*scheduling.QueueList).Items
+	if len(items) == 0 {
+		return []Queue{}, nil
+	}
+	var groups []scheduling.PodGroup
+	err = ix.inAllowedScope(func(namespace string) error {
+		list, err := workload.PodGroups(ix.Client, namespace).List(ctx, metav1.ListOptions{})
+		if err == nil {
+			groups = list.Items
+		}
+		return err
+	})
+	if err != nil && !apierrors.IsForbidden(err) {
+		return nil, fmt.Errorf("listing PodGroups: %w", err)
+	}
+	views := make([]Queue, len(items))
+	for i := range items {
+		views[i] = queueView(&items[i], groups)
+	}
+	return views, nil
+}
+
+func queueView(q *scheduling.Queue, groups []scheduling.PodGroup) Queue {
+	view := Queue{Name: q.Name, Parent: q.Spec.Parent, State: string(cmp.Or(q.Status.State, scheduling.QueueOpen)), Usage: usageOf(q)}
+	for i := range groups {
+		switch g := &groups[i]; {
+		case cmp.Or(g.Spec.Queue, batch.DefaultQueue) != q.Name || g.Status.Phase == scheduling.GroupCompleted:
+		case gang.IsAdmitted(g):
+			view.Admitted++
+		default:
+			view.Waiting = append(view.Waiting, waitingRun(g))
+		}
+	}
+	slices.SortStableFunc(view.Waiting, func(a, b Run) int { return a.Start.Compare(b.Start) })
+	view.Waiting, view.AllWaiting = page(view.Waiting, 0, maxWaiting), len(view.Waiting)
+	return view
+}
+
+func waitingRun(g *scheduling.PodGroup) Run {
+	r := Run{Ref: ptr.Deref(ownerOf(g), Ref{Namespace: g.Namespace, Name: g.Name}), State: Pending, Start: g.CreationTimestamp.Time}
+	for _, c := range g.Status.Conditions {
+		if c.Status == corev1.ConditionTrue {
+			r.Cause = c.Message
+		}
+	}
+	return r
+}
+
+func usageOf(q *scheduling.Queue) []Usage {
+	resources := corev1.ResourceList{}
+	maps.Copy(resources, q.Status.Allocated)
+	maps.Copy(resources, q.Spec.Capability)
+	usage := []Usage{}
+	for _, name := range slices.Sorted(maps.Keys(resources)) {
+		allocated := q.Status.Allocated[name]
+		u := Usage{Resource: string(name), Allocated: allocated.String()}
+		if limit, ok := q.Spec.Capability[name]; ok {
+			if u.Capability = limit.String(); limit.Sign() > 0 {
+				u.Ratio = allocated.AsApproximateFloat64() / limit.AsApproximateFloat64()
+			}
+		}
+		usage = append(usage, u)
+	}
+	return usage
+}

@@ -1,0 +1,131 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package query
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/drover-dev/drover/internal/archive"
+	"github.com/drover-dev/drover/internal/query/workload"
+)
+
+// liveRun summarizes an object.
+func liveRun(kind *workload.Kind, o workload.Object) Run {
+	summary := kind.Summarize(o)
+	r := Run{
+		Ref:   Ref{Kind: kind.Name, Namespace: o.GetNamespace(), Name: o.GetName(), UID: string(o.GetUID())},
+		State: stateOf(summary), Progress: summary.Done, Start: cmp.Or(summary.Started, o.GetCreationTimestamp().Time), Owner: ownerOf(o),
+	}
+	if r.State != Succeeded && r.State != Running {
+		r.Cause = summary.Message
+	}
+	if summary.Outcome.Ended() {
+		r.End = cmp.Or(summary.Ended, r.Start)
+	}
+	return r
+}
+
+func stateOf(s workload.Summary) State {
+	switch {
+	case s.Cancelled:
+		return Canceled
+	case s.Outcome == workload.Succeeded:
+		return Succeeded
+	case s.Outcome == workload.Failed:
+		return Failed
+	case s.Outcome == workload.Stopped:
+		return Suspended
+	case s.Status == "Scheduled":
+		return Upcoming
+	case slices.Contains([]string{"Pending", "Starting", "Waiting", "Idle"}, s.Status):
+		return Pending
+	}
+	return Running
+}
+
+// ownerOf returns the workload that controls o, or nil.
+func ownerOf(o metav1.Object) *Ref {
+	owner := metav1.GetControllerOfNoCopy(o)
+	if owner == nil {
+		return nil
+	}
+	for _, kind := range workload.Kinds() {
+		if version, name := kind.GroupVersionKind.ToAPIVersionAndKind(); owner.APIVersion == version && owner.Kind == name {
+			return &Ref{Kind: kind.Name, Namespace: o.GetNamespace(), Name: owner.Name}
+		}
+	}
+	return nil
+}
+
+func archivedRun(a *archive.Run) Run {
+	r := Run{
+		Ref:   Ref{Kind: a.Kind, Namespace: a.Namespace, Name: a.Name, UID: string(a.UID)},
+		State: State(a.Outcome), Progress: a.Progress, ExitCode: a.ExitCode, Start: a.Start, End: a.End, Archived: a.Deleted,
+	}
+	if r.State != Succeeded {
+		r.Cause = cmp.Or(a.Message, a.Reason)
+	}
+	if a.OwnerKind != "" {
+		r.Owner = &Ref{Kind: a.OwnerKind, Namespace: a.Namespace, Name: a.OwnerName}
+	}
+	return r
+}
+
+func (r Ref) withoutUID() Ref { return Ref{Kind: r.Kind, Namespace: r.Namespace, Name: r.Name} }
+
+func (r Ref) isCron() bool { return r.Kind == "cronjob" || r.Kind == "cronvcjob" }
+
+func compareRefs(a, b Ref) int {
+	return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Kind, b.Kind))
+}
+
+// series identifies the runs that belong together: those of one owner or, without an owner, of one name.
+func (r *Run) series() Ref {
+	if r.Owner != nil {
+		return *r.Owner
+	}
+	return r.withoutUID()
+}
+
+// inSeries narrows f to the Jobs of a CronJob, or to the runs with the name of another workload.
+func inSeries(f archive.Filter, series Ref) archive.Filter {
+	f.Namespace = series.Namespace
+	if series.isCron() {
+		f.OwnerKind, f.OwnerName = series.Kind, series.Name
+	} else {
+		f.Kind, f.Name = series.Kind, series.Name
+	}
+	return f
+}
+
+// Matches reports whether f selects r. Since selects the runs that finished at or after that time, and all unfinished ones.
+func (f Filter) Matches(r *Run) bool {
+	return f.matchesRef(r.Ref) && (f.State == "" || f.State == r.State) && (r.End.IsZero() || !r.End.Before(f.Since))
+}
+
+func (f Filter) matchesRef(r Ref) bool {
+	return (f.Namespace == "" || f.Namespace == r.Namespace) && strings.Contains(r.Name, f.Search)
+}
+
+// deletedRuns converts f, without its paging, into a filter for the runs that only the archive has.
+func (f Filter) deletedRuns() archive.Filter {
+	return archive.Filter{Namespace: f.Namespace, Search: f.Search, Outcome: archive.Outcome(f.State), Since: f.Since, DeletedOnly: true}
+}
+
+// sortRuns puts the newest run first, and keeps the order of runs that started in the same second.
+func sortRuns(runs []Run) {
+	slices.SortStableFunc(runs, func(a, b Run) int { return b.Start.Compare(a.Start) })
+}
+
+// page returns up to limit items (0: all) from offset on. The result is never nil, so that it is a list in JSON.
+func page[T any](items []T, offset, limit int) []T {
+	items = items[min(max(0, offset), len(items)):]
+	if limit > 0 {
+		items = items[:min(limit, len(items))]
+	}
+	return append([]T{}, items...)
+}

@@ -1,0 +1,204 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package query
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/client-go/kubernetes"
+	"k8s.io/utils/clock"
+
+	"github.com/drover-dev/drover/internal/archive"
+	"github.com/drover-dev/drover/internal/query/workload"
+)
+
+// Source reads single workloads from the API server and the run archive. It is safe for concurrent use.
+type Source struct {
+	Client  kubernetes.Interface
+	Archive *archive.Reader // nil if the cluster has none
+	Clock   clock.PassiveClock
+	Zone    *time.Location // of schedules that set none
+	// MaxPendingPods is the limit of the cluster's Job controller, if it is known.
+	MaxPendingPods int
+}
+
+// Close closes the archive.
+func (s *Source) Close() {
+	if s.Archive != nil {
+		_ = s.Archive.Close() // read-only
+	}
+}
+
+// RefOf converts a command-line target.
+func RefOf(namespace string, target workload.Ref) Ref {
+	return Ref{Kind: target.Kind.Name, Namespace: namespace, Name: target.Name}
+}
+
+// Workload is a live or archived object with its summary.
+type Workload struct {
+	Run
+	Object workload.Object
+}
+
+// Live returns the Workload for an object that exists.
+func Live(kind *workload.Kind, object runtime.Object) *Workload {
+	o := object.(workload.Object)
+	return &Workload{Run: liveRun(kind, o), Object: o}
+}
+
+// Find returns the live workload that ref names or else, from the archive, its newest run. If there is neither, the error satisfies
+// apierrors.IsNotFound.
+func (s *Source) Find(ctx context.Context, ref Ref) (*Workload, error) {
+	kind := workload.Lookup(ref.Kind)
+	if kind == nil || ref.Namespace == "" || ref.Name == "" {
+		return nil, notFound(ref.Kind, ref.Name)
+	}
+	object, err := kind.Open(s.Client, ref.Namespace).Get(ctx, ref.Name, metav1.GetOptions{})
+	if err != nil && !apierrors.IsNotFound(err) {
+		return nil, err
+	}
+	if err == nil {
+		if w := Live(kind, object); ref.UID == "" || ref.UID == w.UID {
+			return w, nil
+		}
+	}
+	runs, err := s.archivedRuns(ctx, archive.Filter{UID: types.UID(ref.UID), Kind: kind.Name, Namespace: ref.Namespace, Name: ref.Name, Limit: 1})
+	if len(runs) == 0 {
+		return nil, cmp.Or(err, notFound(ref.Kind, ref.Name))
+	}
+	return s.load(ctx, runs[0])
+}
+
+func notFound(resource, name string) error {
+	return apierrors.NewNotFound(schema.GroupResource{Resource: resource}, name)
+}
+
+// load reads the object of an archived run.
+func (s *Source) load(ctx context.Context, run Run) (*Workload, error) {
+	object, err := s.Archive.Object(ctx, types.UID(run.UID))
+	if errors.Is(err, archive.ErrNotFound) { // pruned in the meantime
+		return nil, notFound(run.Kind, run.Name)
+	}
+	if err != nil {
+		return nil, err
+	}
+	w := &Workload{Run: run, Object: object.(workload.Object)}
+	w.Archived = true
+	w.Object.SetDeletionTimestamp(nil) // its summary would otherwise be "Terminating"
+	return w, nil
+}
+
+// Deleted returns the archived runs of one kind whose objects no longer exist, newest first.
+func (s *Source) Deleted(ctx context.Context, kind string, f Filter) ([]*Workload, error) {
+	filter := f.deletedRuns()
+	filter.Kind, filter.Offset, filter.Limit = kind, f.Offset, f.Limit
+	runs, err := s.archivedRuns(ctx, filter)
+	if err != nil {
+		return nil, err
+	}
+	var all []*Workload
+	for _, run := range runs {
+		if w, err := s.load(ctx, run); err == nil {
+			all = append(all, w)
+		} else if !apierrors.IsNotFound(err) {
+			return nil, err
+		}
+	}
+	return all, nil
+}
+
+// CronRuns returns the live and archived Jobs of a CronJob, newest first. The CronJob itself need not exist any more.
+func (s *Source) CronRuns(ctx context.Context, cron Ref, f Filter) ([]Run, error) {
+	kind := workload.Lookup(workload.Lookup(cron.Kind).Cron.Jobs)
+	list, err := kind.Open(s.Client, cron.Namespace).List(ctx, metav1.ListOptions{})
+	if err != nil {
+		return nil, fmt.Errorf("listing its Jobs: %w", err)
+	}
+	var runs []Run
+	live := map[string]*Workload{}
+	err = meta.EachListItem(list, func(object runtime.Object) error {
+		if w := Live(kind, object); w.series() == cron.withoutUID() && f.Matches(&w.Run) {
+			runs, live[w.UID] = append(runs, w.Run), w
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	if runs, err = s.withArchivedRuns(ctx, cron, runs, f); err != nil {
+		return nil, err
+	}
+	for i := range runs {
+		if w := live[runs[i].UID]; w != nil && runs[i].ExitCode == nil && !w.End.IsZero() {
+			pods, _ := s.LivePods(ctx, w) // the user may not be allowed to list pods
+			runs[i].ExitCode = exitCodeOf(w.State, pods)
+		}
+	}
+	return runs, nil
+}
+
+// withArchivedRuns merges the archived runs of a CronJob into its live ones, and returns the page of f.
+func (s *Source) withArchivedRuns(ctx context.Context, cron Ref, live []Run, f Filter) ([]Run, error) {
+	filter := inSeries(f.deletedRuns(), cron)
+	if filter.DeletedOnly = false; f.Limit > 0 { // the records of live runs supply their exit codes
+		filter.Limit = f.Offset + f.Limit
+	}
+	archived, err := s.archivedRuns(ctx, filter)
+	runs := slices.Clone(live)
+	for _, run := range archived {
+		if i := slices.IndexFunc(live, func(r Run) bool { return r.UID == run.UID }); i >= 0 {
+			runs[i].ExitCode = run.ExitCode
+		} else {
+			runs = append(runs, run)
+		}
+	}
+	sortRuns(runs)
+	return page(runs, f.Offset, f.Limit), err
+}
+
+func (s *Source) archivedRuns(ctx context.Context, f archive.Filter) ([]Run, error) {
+	if s.Archive == nil {
+		return nil, nil
+	}
+	rows, err := s.Archive.Runs(ctx, f)
+	runs := make([]Run, len(rows))
+	for i := range rows {
+		runs[i] = archivedRun(&rows[i])
+	}
+	return runs, err
+}
+
+func (s *Source) archivedCounts(ctx context.Context, f archive.Filter) (map[archive.Outcome]int, error) {
+	if s.Archive == nil {
+		return map[archive.Outcome]int{}, nil
+	}
+	return s.Archive.Count(ctx, f)
+}
+
+func (s *Source) archivedGroups(ctx context.Context, f archive.Filter) (groups []archive.Group, total int, err error) {
+	if s.Archive == nil {
+		return nil, 0, nil
+	}
+	return s.Archive.Groups(ctx, f)
+}
+
+// addExitCode copies the exit code of a finished live run from its archive record, which is cheaper than listing its pods.
+func (s *Source) addExitCode(ctx context.Context, run *Run) {
+	if run.Archived || run.End.IsZero() || run.UID == "" {
+		return
+	}
+	if records, _ := s.archivedRuns(ctx, archive.Filter{UID: types.UID(run.UID)}); len(records) > 0 {
+		run.ExitCode = records[0].ExitCode
+	}
+}

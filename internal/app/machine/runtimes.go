@@ -52,15 +52,6 @@ func openImages(cfg Config, log *slog.Logger) (*store.Store, error) {
 	return store.Open(store.Config{Dir: dir, Log: log})
 }
 
-// Runtime describes the default runtime, such as "host" or "oci (crun)".
-func (n *Node) Runtime() string {
-	standard, _ := n.runtimes.Open(n.cfg.Runtime) // New has opened it
-	if rt, ok := standard.(*oci.Runtime); ok {
-		return fmt.Sprintf("%s (%s)", runtime.OCI, rt.Program())
-	}
-	return runtime.Host
-}
-
 // removeContainers kills and removes every container.
 func (n *Node) removeContainers() error {
 	ctx, cancel := context.WithTimeout(context.Background(), removeTimeout)

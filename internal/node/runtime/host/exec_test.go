@@ -293,7 +293,7 @@ func TestExecRunsAsTheContainersUser(t *testing.T) {
 		if out != "1234\n2345\n2345 3456\nCapBnd:\t00000000a80425fb\nNoNewPrivs:\t1\nx\n" {
 			t.Errorf("output %q", out)
 		}
-		_, out, _ = w.execute("a", "cat /proc/self/cgroup; grep -x $$ /sys/fs/cgroup/pids/tasks /sys/fs/cgroup/cgroup.procs && echo member")
+		_, out, _ = w.execute("a", "cat /proc/self/cgroup; grep -qx $$ /sys/fs/cgroup/pids/tasks /sys/fs/cgroup/cgroup.procs && echo member")
 		want := "/" + w.cgroupParent() + "/a"
 		if w.isolation == runtime.Full {
 			want = "member" // the cgroup namespace hides the path

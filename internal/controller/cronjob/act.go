@@ -70,12 +70,12 @@ func (s *cronSync[C, J]) start(ctx context.Context, start cronjob.Start) cronjob
 // prune deletes the Jobs beyond the history limits. After a successful start it leaves them to another sync, so that the
 // status and other starts come first. After a failed start it does not, because they may be filling a quota.
 func (s *cronSync[C, J]) prune(ctx context.Context, p *cronjob.Plan, out *cronjob.Outcomes) {
-	if n := len(out.Start); len(p.Tidy) > 0 && n > 0 && out.Start[n-1].Err == nil {
-		p.Tidy = nil
+	if n := len(out.Start); len(p.Prune) > 0 && n > 0 && out.Start[n-1].Err == nil {
+		p.Prune = nil
 		s.c.invalidate(s.key, reconcile.Low)
 	}
-	for _, d := range p.Tidy {
-		out.Tidy = append(out.Tidy, s.delete(ctx, d))
+	for _, d := range p.Prune {
+		out.Prune = append(out.Prune, s.delete(ctx, d))
 	}
 }
 

@@ -23,7 +23,7 @@ func (w *cronWorld) requestBackfill(from, to time.Duration, parallel int) map[st
 	})
 	reconciletest.Must(w.t, err)
 	if !b.Done() {
-		w.edit(withNote(cronjob.BackfillAnnotation, b.Encode()))
+		w.edit(withAnnotation(cronjob.BackfillAnnotation, b.Encode()))
 	}
 	skips := map[string]int{}
 	for _, t := range times {
@@ -87,7 +87,7 @@ func TestBackfillAndScheduleNeverRepeatEachOther(t *testing.T) {
 	w.settle()
 	b := w.backfill()
 	b.Cancel("c", nil)
-	w.edit(withNote(cronjob.BackfillAnnotation, b.Encode()))
+	w.edit(withAnnotation(cronjob.BackfillAnnotation, b.Encode()))
 	w.cluster.Remove("default", w.jobs()[0])
 	w.completeJobs()
 	w.settle()

@@ -21,7 +21,7 @@ import (
 )
 
 // BenchmarkAnHourOfManyCronJobs lets a hundred thousand CronJobs pass an hour of a simulated clock, each of them due once in it, at
-// different minutes. It reports what each needs in memory, its cached object aside, and what a due time costs but for requests.
+// different minutes. It reports what each needs in memory, its cached object aside, and what a scheduled time costs but for requests.
 func BenchmarkAnHourOfManyCronJobs(b *testing.B) {
 	const n = 100_000
 	clock := clocktesting.NewFakeClock(reconciletest.Start)

@@ -27,7 +27,7 @@ func TestStatusIsWrittenWhenAnnotationsLeaveNoRoomForTheLedger(t *testing.T) {
 	for _, room := range []int{0, 30, 70} {
 		t.Run(fmt.Sprint(room), func(t *testing.T) {
 			w := newCronWorld(t, Config{})
-			w.cluster.SubmitCronJob(aCronJob("c", "* * * * *", withNote("a", strings.Repeat("x", 256<<10-1-room))))
+			w.cluster.SubmitCronJob(aCronJob("c", "* * * * *", withAnnotation("a", strings.Repeat("x", 256<<10-1-room))))
 			w.pass(20 * time.Minute)
 			same(t, "active", 20, len(w.cron().Status.Active))
 			same(t, "status writes", 20, w.cluster.Requests()["PUT cronjob status"])

@@ -54,7 +54,7 @@ func (w *cronWorld) edit(change func(*batchv1.CronJob)) {
 
 func adopted(c *batchv1.CronJob) {
 	c.Spec.Suspend = new(true)
-	withNote(cronjob.AnnotationScheduledBy, cronjob.ScheduledByDrover)(c)
+	withAnnotation(cronjob.AnnotationScheduledBy, cronjob.ScheduledByDrover)(c)
 }
 
 func released(c *batchv1.CronJob) {
@@ -94,7 +94,7 @@ func (w *cronWorld) builtInCompletes(name string) {
 }
 
 func TestCronJobsThatDidNotOptInAreLeftAlone(t *testing.T) {
-	w := newMarkedWorld(t, "* * * * *", withNote(cronjob.AnnotationSpread, "nonsense"))
+	w := newMarkedWorld(t, "* * * * *", withAnnotation(cronjob.AnnotationSpread, "nonsense"))
 	w.optIn("other")
 	w.pass(5 * time.Minute)
 	same(t, "requests", "", w.took())
@@ -103,7 +103,7 @@ func TestCronJobsThatDidNotOptInAreLeftAlone(t *testing.T) {
 }
 
 func TestObserverRecordsRunsAndChangesOnlyTheLedger(t *testing.T) {
-	w := newMarkedWorld(t, "* * * * *", withPolicy(batchv1.ForbidConcurrent), withLimits(0, 0), withNote(cronjob.AnnotationCatchUp, "all"))
+	w := newMarkedWorld(t, "* * * * *", withPolicy(batchv1.ForbidConcurrent), withLimits(0, 0), withAnnotation(cronjob.AnnotationCatchUp, "all"))
 	w.pass(time.Minute)
 	first := w.builtInStarts()
 	w.pass(150 * time.Second)
@@ -176,7 +176,7 @@ func TestAdoptedCronJobLeavesFinishedJobsToTheBuiltInController(t *testing.T) {
 	w.work(10)
 	w.pass(time.Second)
 	same(t, "requests when it finishes", "", w.took())
-	w.edit(withNote(cronjob.AnnotationSuspend, "true"))
+	w.edit(withAnnotation(cronjob.AnnotationSuspend, "true"))
 	w.pass(time.Minute)
 	same(t, "Jobs", []string{jobAt("c", "12:01:00")}, w.jobs())
 	same(t, "active", 0, len(w.cron().Status.Active))
@@ -224,7 +224,7 @@ func TestRandomHandoversRunEveryScheduledTimeOnce(t *testing.T) {
 				{cronjob.AnnotationConcurrency, "Enqueue"},
 			} {
 				if rng.IntN(3) == 0 {
-					w.edit(withNote(note[0], note[1]))
+					w.edit(withAnnotation(note[0], note[1]))
 				}
 			}
 			if rng.IntN(2) == 0 {

@@ -51,7 +51,7 @@ type cronStorm struct {
 	rng *rand.Rand
 
 	faults float64         // probability that a request meets a fault
-	edited map[string]bool // CronJobs whose due times do not all follow from the schedule they have now
+	edited map[string]bool // CronJobs whose scheduled times do not all follow from the schedule they have now
 	born   map[string]time.Time
 }
 
@@ -243,7 +243,7 @@ func (s *cronStorm) rare() {
 }
 
 // remove removes a CronJob with its Jobs. Where there is one of which no status tells yet, the CronJob is seen to be gone before its Jobs
-// are: a process that has begun since could not know that the due time was started.
+// are: a process that has begun since could not know that the scheduled time was started.
 func (s *cronStorm) remove(name string) {
 	s.tell("remove %s", name)
 	cron := s.w.cluster.FindCronJob("default", name)
@@ -260,7 +260,7 @@ func (s *cronStorm) remove(name string) {
 	}
 }
 
-// isStored reports whether the status tells that a due time is done.
+// isStored reports whether the status tells that a scheduled time is done.
 func isStored(cron *batchv1.CronJob, due time.Time) bool {
 	return cron.Status.LastScheduleTime != nil && !due.After(cron.Status.LastScheduleTime.Time)
 }
@@ -286,7 +286,7 @@ func (s *cronStorm) rest() {
 	s.faults = 0
 	s.tell("rest")
 	w := s.w
-	w.pass(6 * time.Minute) // longer than anything waits that did not work
+	w.pass(6 * time.Minute) // longer than anything waits that failed
 	s.checkAll("at once")
 	w.pass(2 * time.Hour)
 	for range 3 {
@@ -342,7 +342,7 @@ func (s *cronStorm) checkAtRest(cron *batchv1.CronJob) {
 	s.checkNothingLost(cron)
 }
 
-// checkNothingLost compares the record with the due times that there were.
+// checkNothingLost compares the record with the scheduled times that there were.
 func (s *cronStorm) checkNothingLost(cron *batchv1.CronJob) {
 	o := s.w.observed(cron.Name)
 	o.Options.LedgerSize = 1 << 20

@@ -99,7 +99,7 @@ func TestAScheduleThatWasSuspendedForLongGoesOn(t *testing.T) {
 	}{
 		"at once for the newest time":         {nil, []string{"16:00:00"}},
 		"at the next time with a deadline":    {[]func(*batchv1.CronJob){withDeadline(10)}, nil},
-		"at the next time if that is desired": {[]func(*batchv1.CronJob){withNote("drover.dev/on-edit", "future-only")}, nil},
+		"at the next time if that is desired": {[]func(*batchv1.CronJob){withAnnotation("drover.dev/on-edit", "future-only")}, nil},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -148,7 +148,7 @@ func TestChangesOfTheClocks(t *testing.T) {
 			cron := aCronJob("c", tc.schedule)
 			cron.Spec.TimeZone = ptr.To("Europe/Berlin")
 			if tc.rule != "" {
-				withNote("drover.dev/dst", tc.rule)(cron)
+				withAnnotation("drover.dev/dst", tc.rule)(cron)
 			}
 			w.cluster.SubmitCronJob(cron)
 			w.pass(18*time.Hour - 1)

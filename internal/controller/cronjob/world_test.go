@@ -30,7 +30,7 @@ import (
 	"github.com/drover-dev/drover/internal/testutil/simulate"
 )
 
-// cronWorld is a simulated cluster with a CronJob controller on it that a test moves by hand: what the watches have told, what
+// cronWorld is a simulated cluster with a CronJob controller on it that a test moves manually: what the watches have told, what
 // is worked off and what time it is.
 type cronWorld struct {
 	t       *testing.T
@@ -386,7 +386,7 @@ func withLimits(successful, failed int32) func(*batchv1.CronJob) {
 	}
 }
 
-func withNote(key, value string) func(*batchv1.CronJob) {
+func withAnnotation(key, value string) func(*batchv1.CronJob) {
 	return func(c *batchv1.CronJob) { metav1.SetMetaDataAnnotation(&c.ObjectMeta, key, value) }
 }
 

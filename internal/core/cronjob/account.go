@@ -11,13 +11,12 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 )
 
-// Outcomes are how the actions of a Plan went. Their lists follow those of the plan and may be shorter: what is missing was not
-// tried.
+// Outcomes holds the results of a Plan's actions. Each list follows the plan's; a missing element was not attempted.
 type Outcomes struct {
 	Check   []CheckOutcome
 	Replace []error // nil: deleted
 	Start   []StartOutcome
-	Tidy    []error // nil: deleted
+	Prune   []error // nil: deleted
 	At      time.Time
 	// Classify interprets the errors above. It is not called for nil errors.
 	Classify func(error) ErrorClass
@@ -30,26 +29,26 @@ type ErrorClass struct {
 	Gone      bool // the object no longer exists under that UID
 }
 
-// CheckOutcome is the answer to the question for an active Job.
+// CheckOutcome is the result of looking up an active Job.
 type CheckOutcome struct {
 	// Err is nil if the Job exists under the UID asked for. Another UID counts as not found.
 	Err error
 }
 
-// StartOutcome is the answer to the creation of a Job.
+// StartOutcome is the result of creating a Job.
 type StartOutcome struct {
 	Err error
 	// Job is the Job that was created; after "already exists" the one that has the name, from the cache or the API server, or nil
 	// if it could not be read.
 	Job *Child
-	At  time.Time // when the answer came, by the controller's clock
+	At  time.Time // when the response arrived, by the controller's clock
 }
 
 // Accounting is what follows from a Plan and its outcomes.
 type Accounting struct {
 	Memory Memory          // for the next decision, and for Record
 	Events []Event         // of the actions
-	Skew   []time.Duration // from due time to creation, one for each Job created: observe SkewMetric
+	Skew   []time.Duration // from scheduled time to creation, one for each Job created: observe SkewMetric
 	Wake   time.Time       // when to decide again, in place of the plan's
 
 	Summary Summary
@@ -57,7 +56,7 @@ type Accounting struct {
 	Missed, Skipped int
 }
 
-// Account returns what a plan has come to. It must be called for every plan, also for one without actions.
+// Account returns the consequences of a plan and its outcomes. Call it for every plan, even one without actions.
 func Account(o Observed, p Plan, out Outcomes) Accounting {
 	a := account{o: o, p: p, m: p.next, ledger: p.ledger.clone(), at: out.At, classify: out.Classify}
 	a.out.Wake = p.Wake
@@ -65,7 +64,7 @@ func Account(o Observed, p Plan, out Outcomes) Accounting {
 		a.at = o.Now
 	}
 	a.checked(out.Check)
-	a.tidied(out.Tidy)
+	a.pruned(out.Prune)
 	if a.replaced(out.Replace) {
 		a.started(out)
 	}
@@ -85,7 +84,7 @@ func Account(o Observed, p Plan, out Outcomes) Accounting {
 // minLedger is how many entries decisions need at least.
 const minLedger = 10
 
-// account is an Accounting in the making.
+// account builds an Accounting.
 type account struct {
 	o      Observed
 	p      Plan
@@ -97,7 +96,7 @@ type account struct {
 	classify func(error) ErrorClass
 }
 
-func (a *account) tell(t Topic, args ...any) {
+func (a *account) emit(t Topic, args ...any) {
 	a.out.Events = a.o.Options.Wording.add(a.out.Events, t, args...)
 }
 
@@ -115,7 +114,7 @@ func (a *account) checked(answers []CheckOutcome) {
 		}
 		if err := answers[i].Err; apierrors.IsNotFound(err) {
 			a.m.pending.remove(ref.UID)
-			a.tell(MissingJob, ref.Name)
+			a.emit(MissingJob, ref.Name)
 			a.ledger.noteGone(a.o.CronJob.Name, ref.Name)
 			a.wake(a.at)
 			continue
@@ -125,10 +124,10 @@ func (a *account) checked(answers []CheckOutcome) {
 	}
 }
 
-// tidied accounts for deletions of finished Jobs. One that did not work is tried again by and by, even if nothing else happens to
-// the CronJob: it may be suspended, or be due once a year.
-func (a *account) tidied(results []error) {
-	for i, del := range a.p.Tidy {
+// pruned accounts for pruned Jobs. A failed deletion gets its own retry, because the CronJob may be suspended or run once a
+// year.
+func (a *account) pruned(results []error) {
+	for i, del := range a.p.Prune {
 		if i >= len(results) {
 			a.wake(a.at)
 			return
@@ -137,16 +136,15 @@ func (a *account) tidied(results []error) {
 			continue
 		}
 		r := a.m.kept[del.UID]
-		r.at = a.at.Add(backOff(a.o.Options.RetryBase, r.failures, a.o.Options.RetryMax))
+		r.at = a.at.Add(backoff(a.o.Options.RetryBase, r.failures, a.o.Options.RetryMax))
 		r.failures++
 		a.m.kept = put(a.m.kept, del.UID, r)
 		a.wake(r.at)
 	}
 }
 
-// backOff returns how long to wait after a failure that had so many before it, in a row: base, doubled for each of them, at most
-// bound.
-func backOff(base time.Duration, before int, bound time.Duration) time.Duration {
+// backoff returns base, doubled for each earlier consecutive failure, and at most bound.
+func backoff(base time.Duration, before int, bound time.Duration) time.Duration {
 	if before >= 30 {
 		return bound
 	}
@@ -159,9 +157,9 @@ func backOff(base time.Duration, before int, bound time.Duration) time.Duration 
 func (a *account) deleted(del Deletion, err error) bool {
 	switch {
 	case err == nil:
-		a.tell(Deleted, del.Name)
+		a.emit(Deleted, del.Name)
 	case !a.classify(err).Gone:
-		a.tell(FailedDelete, err)
+		a.emit(FailedDelete, err)
 		return false
 	}
 	a.m.pending.remove(del.UID)
@@ -169,7 +167,7 @@ func (a *account) deleted(del Deletion, err error) bool {
 	return true
 }
 
-// replaced accounts for the Jobs that make room and reports whether the starts may go on.
+// replaced accounts for the Jobs that make room and reports whether the starts may continue.
 func (a *account) replaced(results []error) bool {
 	for i, del := range a.p.Replace {
 		if i >= len(results) || !a.deleted(del, results[i]) {
@@ -194,17 +192,17 @@ func (a *account) started(out Outcomes) {
 			a.wake(a.at)
 			return
 		}
-		if !a.start(s, out.Start[i], out.Tidy) {
+		if !a.start(s, out.Start[i], out.Prune) {
 			return
 		}
 	}
 }
 
 // start accounts for one creation and reports whether the next may follow.
-func (a *account) start(s Start, r StartOutcome, tidied []error) bool {
+func (a *account) start(s Start, r StartOutcome, pruned []error) bool {
 	switch {
 	case r.Err == nil:
-		a.tell(Created, s.Name)
+		a.emit(Created, s.Name)
 		if !s.Due.IsZero() {
 			a.out.Skew = append(a.out.Skew, r.Job.Created.Sub(s.Due))
 		}
@@ -215,7 +213,7 @@ func (a *account) start(s Start, r StartOutcome, tidied []error) bool {
 	case apierrors.HasStatusCause(r.Err, corev1.NamespaceTerminatingCause):
 		a.failed(s.Due, "the namespace is being deleted", r.Err)
 		return false
-	case a.isDenied(r.Err) && slices.Contains(tidied, nil):
+	case a.isDenied(r.Err) && slices.Contains(pruned, nil):
 		// Old Jobs were in the way, and are gone by now.
 		//
 		// Differs: upstream deletes them before it starts anything.
@@ -223,7 +221,7 @@ func (a *account) start(s Start, r StartOutcome, tidied []error) bool {
 		a.wake(a.at)
 		return false
 	}
-	a.tell(FailedCreate, r.Err)
+	a.emit(FailedCreate, r.Err)
 	a.failed(s.Due, r.Err.Error(), r.Err)
 	if !a.classify(r.Err).Rejected {
 		a.m.unsure = a.at.Add(a.o.Options.CacheLag)
@@ -240,20 +238,20 @@ func (a *account) isDenied(err error) bool {
 	return class.Rejected && !class.Transient
 }
 
-// exists accounts for a Job whose name is taken: by itself, if an earlier answer was lost, or by a stranger.
+// exists accounts for a name that is taken: by this run's own Job after a lost response, or by another owner's.
 //
-// Differs: upstream decides nothing more for this CronJob then, until something happens to it.
+// Differs: upstream then does not sync the CronJob again until an event arrives.
 func (a *account) exists(s Start, r StartOutcome) bool {
 	switch {
 	case r.Job == nil:
 		a.failed(s.Due, r.Err.Error(), nil)
 		return false
 	case r.Job.Controller != a.o.CronJob.UID:
-		a.tell(ForeignJob, r.Err)
+		a.emit(ForeignJob, r.Err)
 		a.failed(s.Due, s.Name+" exists and belongs to another owner", r.Err)
 		return false
 	}
-	if due := r.Job.Due; !due.IsZero() && !due.Equal(s.Due) { // it was started for another due time of the same minute
+	if due := r.Job.Due; !due.IsZero() && !due.Equal(s.Due) { // it was started for another scheduled time of the same minute
 		a.ledger.set(a.o.Rules.schedule, Tick{Due: s.Due.UTC(), Outcome: SkippedMinute})
 		s.Due = due
 	}
@@ -261,7 +259,7 @@ func (a *account) exists(s Start, r StartOutcome) bool {
 	return true
 }
 
-// took accounts for a Job that has been started for a due time.
+// took accounts for a Job that has been started for a scheduled time.
 func (a *account) took(s Start, job *Child, at time.Time) {
 	if !job.finished() {
 		if !s.Due.IsZero() || s.RespectConcurrency {
@@ -280,7 +278,7 @@ func (a *account) took(s Start, job *Child, at time.Time) {
 	})
 }
 
-// note records why a due time is not started yet.
+// note records why a scheduled time is not started yet.
 func (a *account) note(due time.Time, why string) {
 	// Without the Job's name, the same trouble makes one entry however long it lasts.
 	name := a.o.CronJob.Name
@@ -288,10 +286,9 @@ func (a *account) note(due time.Time, why string) {
 	a.ledger.set(a.o.Rules.schedule, Tick{Due: due.UTC(), Outcome: FailedStart, Detail: why})
 }
 
-// failed plans another try. Failures in a row, over several due times too, make the wait longer; but every due time is tried
-// once.
+// failed plans a retry. The backoff grows across scheduled times, but each of them is attempted at least once.
 //
-// Differs: upstream's wait grows to 17 minutes and can step over due times.
+// Differs: upstream's backoff grows to 17 minutes and can skip scheduled times.
 func (a *account) failed(due time.Time, why string, err error) {
 	if due.IsZero() {
 		return
@@ -301,7 +298,7 @@ func (a *account) failed(due time.Time, why string, err error) {
 	if a.isDenied(err) {
 		bound = a.o.Options.RetryMax
 	}
-	a.m.failedDue, a.m.retryAt = due.UTC(), a.at.Add(backOff(a.o.Options.RetryBase, a.m.failures, bound))
+	a.m.failedDue, a.m.retryAt = due.UTC(), a.at.Add(backoff(a.o.Options.RetryBase, a.m.failures, bound))
 	a.m.failures++
 	a.wake(a.m.retryAt)
 }

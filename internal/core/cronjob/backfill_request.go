@@ -86,7 +86,7 @@ func (d *decision) timesBetween(from, to time.Time) ([]time.Time, error) {
 	var times []time.Time
 	for ; !due.IsZero() && !due.After(to); due = s.Next(due) {
 		if len(times) == MaxBackfillRuns {
-			return nil, fmt.Errorf("the range has more than %d scheduled times: end it before %s", MaxBackfillRuns, told(due))
+			return nil, fmt.Errorf("the range has more than %d scheduled times: end it before %s", MaxBackfillRuns, formatTime(due))
 		}
 		times = append(times, due.UTC())
 	}
@@ -111,5 +111,5 @@ func (d *decision) whyNotBackfill(due time.Time, previous *Backfill) string {
 
 // mayCatchUp reports whether the latest scheduled time can still start. Its ledger entry t may be nil.
 func (d *decision) mayCatchUp(t *Tick) bool {
-	return d.r.catchUp != CatchUpNone || t == nil || t.Outcome == Waiting || t.Outcome == FailedStart || t.Outcome == untold
+	return d.r.catchUp != CatchUpNone || t == nil || t.Outcome == Waiting || t.Outcome == FailedStart || t.Outcome == causeUnknown
 }

@@ -15,13 +15,13 @@ import (
 
 // Annotations of Jobs.
 const (
-	// annotationInstantiate marks Jobs started by hand, as "kubectl create job --from" does.
+	// annotationInstantiate marks Jobs started manually, as "kubectl create job --from" does.
 	annotationInstantiate = "cronjob.kubernetes.io/instantiate"
-	// annotationTriggered marks those of them that concurrency policies regard.
+	// annotationTriggered marks those of them that concurrency policies count.
 	annotationTriggered = "drover.dev/respect-concurrency"
 )
 
-// FromBatch returns what this package looks at of a batch/v1 CronJob. It shares memory with it.
+// FromBatch converts a batch/v1 CronJob. The result shares memory with it.
 func FromBatch(c *batchv1.CronJob) *CronJob {
 	out := &CronJob{
 		Namespace: c.Namespace, Name: c.Name, UID: c.UID, Generation: c.Generation,
@@ -79,7 +79,7 @@ func timeOf(t *metav1.Time) time.Time {
 	return t.Time
 }
 
-// ChildFromBatch returns what this package looks at of a batch/v1 Job.
+// ChildFromBatch converts a batch/v1 Job.
 func ChildFromBatch(j *batchv1.Job) Child {
 	c := Child{
 		Name: j.Name, ResourceVersion: j.ResourceVersion, UID: j.UID, Created: j.CreationTimestamp.Time,
@@ -102,20 +102,20 @@ func ChildFromBatch(j *batchv1.Job) Child {
 			c.Result, c.Ended = Complete, timeOf(j.Status.CompletionTime)
 		case batchv1.JobFailed:
 			c.Result, c.Ended = Failed, cond.LastTransitionTime.Time
-		default: // it goes on
+		default: // still active
 		}
 	}
 	return c
 }
 
-// isManual reports whether "kubectl create job --from" or "drover trigger" has made the Job with these annotations.
+// isManual reports whether "kubectl create job --from" or "drover trigger" created the Job with these annotations.
 func isManual(annotations map[string]string) bool {
 	return annotations[annotationInstantiate] == "manual"
 }
 
 // JobFor returns the Job that a start asks for. It shares memory with the CronJob's template and must not be changed.
 //
-// Source: Kubernetes v1.37 CronJob controller; for Jobs started by hand, "kubectl create job --from".
+// Source: Kubernetes v1.37 CronJob controller; for Jobs started manually, "kubectl create job --from".
 func JobFor(c *batchv1.CronJob, s Start) *batchv1.Job {
 	template := &c.Spec.JobTemplate
 	annotations := maps.Clone(template.Annotations)

@@ -11,7 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// BenchmarkFire is everything that a due time costs a controller beside its requests: the decision that starts a Job, the one that
+// BenchmarkFire is everything that a scheduled time costs a controller beside its requests: the decision that starts a Job, the one that
 // sees it end, and what is written in between, with a full ledger.
 func BenchmarkFire(b *testing.B) {
 	for _, expr := range []string{"* * * * *", "30 2 * * *", "@every 1h"} {

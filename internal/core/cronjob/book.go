@@ -15,7 +15,7 @@ func (d *decision) readLedger() {
 	stored := c.Annotations[LedgerAnnotation]
 	ledger, err := DecodeLedger(d.m.ledger, c.UID)
 	if stored != "" && stored != d.m.stored && stored != d.m.ledger {
-		// Written by another process, or put back by somebody.
+		// Written by another process, or put back by a user.
 		if other, otherErr := DecodeLedger(stored, c.UID); otherErr == nil {
 			if err == nil {
 				ledger.merge(other)
@@ -86,7 +86,7 @@ func (d *decision) noticeEdit() {
 		d.held = !d.o.Due // else what came due before the edit was seen still counts
 		d.m.urgent = true
 	case before == nil && l.Key != r.key:
-		// Edited unseen: when, nobody knows.
+		// Edited unseen: the time is unknown.
 		d.dropQueue()
 		l.Origin = l.Until
 		l.Floor = d.o.Now
@@ -104,8 +104,8 @@ func (d *decision) noticeEdit() {
 	}
 }
 
-// makeRoom divides the entries of the old schedule where the newest due time of the new one lies, the only one of before the edit
-// that may still be started.
+// makeRoom splits the old schedule's entries at the new schedule's latest time, the only one before the edit that can still
+// start.
 func (d *decision) makeRoom(before *Rules) {
 	if d.r.schedule == nil {
 		return
@@ -134,7 +134,7 @@ func (d *decision) dropQueue() {
 	}
 }
 
-// suspend notes that the CronJob is suspended, so that later it is known which due times fell into that time.
+// suspend notes that the CronJob is suspended, so that later it is known which scheduled times fell into that time.
 func (d *decision) suspend() {
 	if d.ledger.Suspended.IsZero() {
 		if d.r.schedule != nil {
@@ -144,7 +144,7 @@ func (d *decision) suspend() {
 	}
 }
 
-// book enters every due time that has passed since the ledger was last brought up to date.
+// book enters every scheduled time that has passed since the ledger was last brought up to date.
 func (d *decision) book() {
 	d.bookTo(d.now)
 	if !d.o.CronJob.Spec.Suspend && !d.ledger.Suspended.IsZero() {
@@ -157,8 +157,8 @@ func (d *decision) book() {
 	d.settleWaiting()
 }
 
-// bookTo enters the due times after ledger.Until up to that instant. At first each is entered as what it is if it is not started
-// any more; candidates then look for those that still may be.
+// bookTo records the scheduled times after ledger.Until, through until. Each gets the outcome that it has if it never
+// starts; candidates then finds those that still can.
 func (d *decision) bookTo(until time.Time) {
 	s, l := d.r.schedule, &d.ledger
 	if s == nil || !until.After(l.Until) {
@@ -178,7 +178,7 @@ func (d *decision) bookTo(until time.Time) {
 	}
 }
 
-// lastLink returns from where the chain of due times after ledger.Until goes on.
+// lastLink returns the time from which to compute the scheduled times after ledger.Until.
 func (d *decision) lastLink(s *schedule.Schedule) time.Time {
 	if s.Every() == 0 {
 		return d.ledger.Until
@@ -200,7 +200,7 @@ func (d *decision) bookStart(c *Child) {
 	d.ledger.Until = later(d.ledger.Until, c.Due)
 }
 
-// cuts returns the instants at which due times begin to fare differently, in order, each being the last of its part, and until.
+// cuts splits an interval into parts whose scheduled times share an outcome, and returns the last instant of each, in order.
 func (d *decision) cuts(from, until time.Time) []time.Time {
 	cuts := []time.Time{d.status.LastSchedule, d.resumed(), d.awake().Add(-1), until}
 	if d.r.futureOnly {
@@ -214,12 +214,11 @@ func (d *decision) cuts(from, until time.Time) []time.Time {
 	return cuts
 }
 
-// awake returns since when due times are watched, in terms of due times. It is never in the future, even if the clock was set
-// back since.
+// awake returns Observed.Awake without the spread offset. It is never in the future, even if the clock was set back.
 func (d *decision) awake() time.Time { return earlier(d.o.Awake.Add(-d.r.offset), d.now) }
 
-// resumed returns the last instant at which the CronJob was still suspended, in terms of due times; zero: it was not. Where
-// nobody saw it resumed, it is taken to have lasted until somebody looked.
+// resumed returns the last instant of a suspension, without the spread offset, or the zero time. A suspension that ended
+// while the controller was down counts until the controller started.
 func (d *decision) resumed() time.Time {
 	switch {
 	case d.ledger.Suspended.IsZero():
@@ -230,7 +229,7 @@ func (d *decision) resumed() time.Time {
 	return d.now
 }
 
-// classify returns what became of a due time that has passed.
+// classify returns the outcome of a scheduled time that has passed.
 func (d *decision) classify(due time.Time) (outcome Outcome, detail string) {
 	switch {
 	case d.r.role == Observer:
@@ -263,7 +262,7 @@ func (d *decision) blockerAt(due time.Time) string {
 	return ""
 }
 
-// queued returns Waiting for a missed due time that is to be caught up in its turn, and else the outcome it has.
+// queued returns Waiting for a missed scheduled time that is to be caught up in its turn, and else the outcome it has.
 func (d *decision) queued(due time.Time, missed Outcome) Outcome {
 	if d.r.catchesUpAll() && !d.isPast(due) {
 		return Waiting
@@ -271,7 +270,7 @@ func (d *decision) queued(due time.Time, missed Outcome) Outcome {
 	return missed
 }
 
-// isPast reports whether a due time must not be started because it lies before the last edit.
+// isPast reports whether a scheduled time must not be started because it lies before the last edit.
 func (d *decision) isPast(due time.Time) bool { return d.r.futureOnly && !due.After(d.ledger.Floor) }
 
 // blockers returns the Jobs under which Forbid lets no other start.
@@ -288,7 +287,7 @@ func (d *decision) blockers() []*Child {
 	return jobs
 }
 
-// settleWaiting gives the entries that have been waiting the outcome they have if they wait no longer, and lets the newest wait.
+// settleWaiting closes the entries that can no longer start, and marks the newest as waiting.
 func (d *decision) settleWaiting() {
 	l, s := &d.ledger, d.r.schedule
 	if newest := l.find(l.Until); newest != nil && l.Until.After(d.booked) {

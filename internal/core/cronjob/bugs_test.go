@@ -11,7 +11,7 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 )
 
-// started returns the due times for which Jobs were created, in order.
+// started returns the scheduled times for which Jobs were created, in order.
 func (w *world) started() []string {
 	var due []string
 	for _, j := range w.created {

@@ -150,7 +150,7 @@ func (d *decision) settleObserved() {
 func (d *decision) writeWouldInterfere(next time.Time) bool {
 	// After a schedule edit the built-in controller sleeps until the next scheduled time. Any write wakes it, and it
 	// then starts a time of the new schedule that lies before the edit.
-	if due := d.builtInCandidate(); !due.IsZero() && !due.After(d.ledger.Origin) && d.places() > 0 {
+	if due := d.builtInCandidate(); !due.IsZero() && !due.After(d.ledger.Origin) && d.freeSlots() > 0 {
 		return true
 	}
 	// While it starts a Job, a write would make its status update conflict.

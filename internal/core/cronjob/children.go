@@ -12,11 +12,11 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// tidy plans to delete the oldest finished Jobs beyond those that are kept.
+// prune plans to delete the oldest finished Jobs beyond those that are kept.
 //
 // Source: Kubernetes v1.37 CronJob controller.
 // Differs: Jobs that are being deleted already are not counted; upstream deletes them again, and warns when they are gone.
-func (d *decision) tidy() {
+func (d *decision) prune() {
 	var kept map[types.UID]retry // of those only that are still to be deleted
 	for _, class := range [...]struct {
 		result Result
@@ -50,20 +50,20 @@ func (d *decision) tidy() {
 			if r, ok := d.m.kept[c.UID]; ok {
 				kept = put(kept, c.UID, r)
 				if wait := r.at.Sub(d.o.Now); wait > 0 && wait <= d.o.Options.RetryMax { // longer: the clock was set back
-					d.because("%s could not be deleted: it is tried again at %s", c.Name, told(r.at))
+					d.because("%s could not be deleted: it is tried again at %s", c.Name, formatTime(r.at))
 					d.wake(r.at)
 					continue
 				}
 			}
-			d.plan.Tidy = append(d.plan.Tidy, Deletion{Name: c.Name, UID: c.UID, due: c.Due, created: c.Created})
+			d.plan.Prune = append(d.plan.Prune, Deletion{Name: c.Name, UID: c.UID, due: c.Due, created: c.Created})
 			d.because("%s is one more %s Job than are kept", c.Name, c.Result)
 		}
 	}
 	d.m.kept = kept
 }
 
-// isUnstored reports whether nothing but c itself says that its due time was started: it must not be deleted before the status
-// says so too, or a process that ends in between makes another start for the same due time.
+// isUnstored reports whether c is the only record of its start. Deleting it before the status is written would let a
+// restarted controller start the same time again.
 func (d *decision) isUnstored(c *Child) bool {
 	return c != nil && c.scheduledBy(d.o.CronJob.Name) && c.Due.After(d.m.witness)
 }
@@ -79,11 +79,11 @@ func compareStarts(a, b time.Time) int {
 	return a.Compare(b)
 }
 
-func (d *decision) isTidied(uid types.UID) bool {
-	return slices.ContainsFunc(d.plan.Tidy, func(t Deletion) bool { return t.UID == uid })
+func (d *decision) isPruned(uid types.UID) bool {
+	return slices.ContainsFunc(d.plan.Prune, func(t Deletion) bool { return t.UID == uid })
 }
 
-// reap brings the status up to date with what has become of the Jobs.
+// reap updates the status from the Jobs.
 func (d *decision) reap() {
 	for _, c := range d.sorted {
 		listed := lists(d.status.Active, c.UID)
@@ -99,8 +99,8 @@ func (d *decision) reap() {
 			d.unlisted(c)
 		case listed && c.finished():
 			d.unlist(c.UID)
-			if !d.isTidied(c.UID) {
-				d.tell(SawCompletedJob, c.Name, c.Result)
+			if !d.isPruned(c.UID) {
+				d.emit(SawCompletedJob, c.Name, c.Result)
 			}
 		}
 		if c.Result == Complete && c.Ended.After(d.status.LastSuccess) {
@@ -115,14 +115,13 @@ func (d *decision) reap() {
 	}
 }
 
-// isOurStart reports whether c was started for a due time that the status does not know of: the process that did it ended, or its
-// answer was lost, before the status was written.
+// isOurStart reports whether the status lacks the start of c, because of a crash or a lost response.
 func (d *decision) isOurStart(c *Child) bool {
 	return c.scheduledBy(d.o.CronJob.Name) && c.Due.After(d.status.LastSchedule) && !d.ledger.started(c.Due)
 }
 
-// isLateSighting reports whether c was started for a due time that was given up meanwhile, because the answer was an error and the
-// next due time has come before the cache showed c.
+// isLateSighting reports whether c belongs to a run that was given up: its creation returned an error, and the next
+// scheduled time came before the cache showed it.
 func (d *decision) isLateSighting(c *Child) bool {
 	if !c.scheduledBy(d.o.CronJob.Name) || c.Due.After(d.ledger.Until) {
 		return false
@@ -135,7 +134,7 @@ func (d *decision) isLateSighting(c *Child) bool {
 //
 // Differs: upstream reports an unexpected Job first, and takes it in when it tries to create it a second time.
 func (d *decision) recoverStart(c *Child) {
-	d.because("%s was started for %s and is not in the status yet", c.Name, told(c.Due))
+	d.because("%s was started for %s and is not in the status yet", c.Name, formatTime(c.Due))
 	d.bookTo(earlier(d.now, c.Due.Add(-1)))
 	if !c.finished() {
 		d.list(reference(d.o, c))
@@ -153,7 +152,7 @@ func (d *decision) unlisted(c *Child) {
 	case c.Triggered:
 		d.list(reference(d.o, c))
 	case !said && !c.Deleting && !c.Manual:
-		d.tell(UnexpectedJob, c.Name)
+		d.emit(UnexpectedJob, c.Name)
 		d.m.said = with(d.m.said, c.UID)
 	}
 }
@@ -168,11 +167,10 @@ func (d *decision) unlist(uid types.UID) {
 	d.status.Active = slices.DeleteFunc(slices.Clone(d.status.Active), func(ref corev1.ObjectReference) bool { return ref.UID == uid })
 }
 
-// reapMissing looks for active Jobs that do not exist any more.
+// reapMissing finds active Jobs that no longer exist.
 //
-// Differs: upstream asks the API server for every one that its cache does not show. A Job that the cache has shown and does not
-// show any more is gone for certain, and one that we have just created will be shown soon. Only a CronJob that is being deleted can
-// lose Jobs that go on: they may be left to themselves.
+// Differs: upstream reads each Job that is missing from its cache. A Job that has left the cache is certainly deleted, and
+// one just created appears soon. Only a CronJob that is being deleted can lose running Jobs, by orphaning them.
 func (d *decision) reapMissing() {
 	var seen []types.UID
 	var unseen []sighting
@@ -183,7 +181,7 @@ func (d *decision) reapMissing() {
 		}
 		if slices.Contains(d.m.seen, ref.UID) && !d.o.CronJob.Deleting {
 			d.unlist(ref.UID)
-			d.tell(MissingJob, ref.Name)
+			d.emit(MissingJob, ref.Name)
 			d.ledger.noteGone(d.o.CronJob.Name, ref.Name)
 			continue
 		}
@@ -200,7 +198,7 @@ func (d *decision) reapMissing() {
 	d.m.seen, d.m.unseen = seen, unseen
 }
 
-// noteResult tells the ledger how a Job has ended.
+// noteResult records a Job's result in the ledger.
 func (d *decision) noteResult(c *Child) {
 	if !c.finished() || !c.scheduledBy(d.o.CronJob.Name) {
 		return

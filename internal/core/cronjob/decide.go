@@ -14,24 +14,23 @@ import (
 	"github.com/drover-dev/drover/internal/core/schedule"
 )
 
-// Plan is what to do for a CronJob. Its lists are in the order in which the controller must act: Check, Replace, Start, Tidy.
-// Events are told in any case, whatever comes of the rest.
+// Plan is what to do for a CronJob, in the order Check, Replace, Start, Prune. Events are emitted whatever the outcome.
 type Plan struct {
 	// Check are active Jobs that the cache does not show: ask the API server for each.
 	Check []corev1.ObjectReference
 	// Replace are Jobs to delete before the first start. If one cannot be deleted, nothing is started.
 	Replace []Deletion
-	// Start are Jobs to create, one after the other. The first that does not work ends the row.
+	// Start are Jobs to create, one after the other. The first that fails stops the rest.
 	Start []Start
-	// Tidy are finished Jobs to delete, beyond those that are kept. It can wait until others have started theirs.
-	Tidy   []Deletion
+	// Prune are finished Jobs to delete, beyond those that are kept. It can wait until others have started theirs.
+	Prune  []Deletion
 	Events []Event
 	// Wake is when to decide again, if nothing happens before; zero: only when something happens.
 	Wake time.Time
 	// AfterStore asks for another decision as soon as what Memory.Record returns is stored.
 	AfterStore bool
 
-	Because []string // one line a choice
+	Because []string // one line per choice
 
 	next   Memory // what to remember, as far as it does not depend on how the actions go
 	ledger Ledger // likewise
@@ -49,9 +48,9 @@ type Deletion struct {
 // Start asks for a Job.
 type Start struct {
 	Name string
-	// Due is the due time, in the zone in which the Job tells it; zero: the Job is started by hand.
+	// Due is the scheduled time, in the zone in which the Job reports it; zero: the Job is started manually.
 	Due time.Time
-	// RespectConcurrency marks a Job started by hand as one that concurrency policies regard.
+	// RespectConcurrency marks a Job started manually as one that concurrency policies count.
 	RespectConcurrency bool
 	// Backfill is the ID of the backfill that the Job belongs to, or 0.
 	Backfill int
@@ -73,7 +72,7 @@ func Decide(o Observed) Plan {
 	}
 	d.noticeEdit()
 	if d.r.role == Sole {
-		d.tidy()
+		d.prune()
 	}
 	d.reap()
 	if d.mayStart() {
@@ -84,13 +83,13 @@ func Decide(o Observed) Plan {
 	return d.result()
 }
 
-// decision is a Plan in the making.
+// decision builds a Plan.
 type decision struct {
 	o Observed
 	r *Rules
 	m Memory // of the next decision
 
-	now    time.Time // in terms of due times: o.Now less the place in the spread window
+	now    time.Time // in terms of scheduled times: o.Now less the place in the spread window
 	status Status    // as it will be
 	ledger Ledger
 	booked time.Time // ledger.Until as it was before this decision
@@ -100,7 +99,7 @@ type decision struct {
 	summed bool
 
 	children map[types.UID]*Child
-	sorted   []*Child // by due time, creation and name
+	sorted   []*Child // by scheduled time, creation and name
 	plan     Plan
 }
 
@@ -142,11 +141,11 @@ func (d *decision) sortChildren() {
 	})
 }
 
-// anchor returns the instant from which due times are counted.
+// anchor returns the instant from which scheduled times are counted.
 //
 // Source: Kubernetes v1.37 CronJob controller, without the cut at startingDeadlineSeconds.
 // Differs: upstream counts from now less startingDeadlineSeconds if that is later. "@every" then never comes due when the
-// deadline is shorter than the period, and MissSchedule is never told.
+// deadline is shorter than the period, and MissSchedule is never emitted.
 func (d *decision) anchor() time.Time {
 	if !d.status.LastSchedule.IsZero() {
 		return d.status.LastSchedule
@@ -154,7 +153,7 @@ func (d *decision) anchor() time.Time {
 	return d.o.CronJob.Created
 }
 
-// passed sums up the due times since the last start. It must not be asked for before the children are reaped.
+// passed sums up the scheduled times since the last start. It must not be asked for before the children are reaped.
 func (d *decision) passed() schedule.Run {
 	if !d.summed {
 		d.sum, d.summed = d.r.schedule.Between(d.anchor(), d.now), true
@@ -166,15 +165,15 @@ func (d *decision) because(format string, args ...any) {
 	d.plan.Because = append(d.plan.Because, fmt.Sprintf(format, args...))
 }
 
-func (d *decision) tell(t Topic, args ...any) {
+func (d *decision) emit(t Topic, args ...any) {
 	if d.r.role == Shared && (t == SawCompletedJob || t == MissingJob || t == UnexpectedJob || t == UnknownTimeZone) {
 		return // the built-in controller emits these for suspended CronJobs too
 	}
 	d.plan.Events = d.o.Options.Wording.add(d.plan.Events, t, args...)
 }
 
-// told returns an instant in the words of Because: in UTC.
-func told(t time.Time) string { return t.UTC().Format(time.RFC3339) }
+// formatTime formats a time for Plan.Because and errors.
+func formatTime(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
 // wake asks for another decision at the latest at that instant.
 func (d *decision) wake(at time.Time) {
@@ -185,13 +184,13 @@ func (d *decision) wake(at time.Time) {
 
 // rulesChanged reports whether problems with the rules have yet to be reported.
 func (d *decision) rulesChanged() bool {
-	return d.o.Memory.rules == nil || !d.o.Memory.rules.saysTheSame(d.r)
+	return d.o.Memory.rules == nil || !d.o.Memory.rules.hasSameProblems(d.r)
 }
 
 func (d *decision) reportAnnotations() {
 	if d.rulesChanged() && !d.o.CronJob.Deleting {
-		for _, err := range d.r.badNotes {
-			d.tell(BadAnnotation, err)
+		for _, err := range d.r.annotationErrs {
+			d.emit(BadAnnotation, err)
 		}
 	}
 }
@@ -207,7 +206,7 @@ func (d *decision) mayStart() bool {
 	news := d.rulesChanged()
 	if r.zoneErr != nil {
 		if news {
-			d.tell(UnknownTimeZone, *c.Spec.TimeZone, r.zoneErr)
+			d.emit(UnknownTimeZone, *c.Spec.TimeZone, r.zoneErr)
 		}
 		d.because("the time zone is unknown")
 		return false
@@ -218,20 +217,20 @@ func (d *decision) mayStart() bool {
 		return false
 	}
 	if r.unsupported && news {
-		d.tell(UnsupportedSchedule, c.Spec.Schedule)
+		d.emit(UnsupportedSchedule, c.Spec.Schedule)
 	}
 	if r.parseErr != nil {
 		if before != nil && before.key != r.key {
-			d.tell(UnparseableEdit, c.Spec.Schedule)
+			d.emit(UnparseableEdit, c.Spec.Schedule)
 		} else if news {
-			d.tell(UnparseableSchedule, c.Spec.Schedule, r.parseErr)
+			d.emit(UnparseableSchedule, c.Spec.Schedule, r.parseErr)
 		}
 		d.because("the schedule cannot be read")
 		return false
 	}
 	if r.schedule.Next(d.anchor()).IsZero() {
 		if news {
-			d.tell(InvalidSchedule, c.Spec.Schedule, errNoDueTime)
+			d.emit(InvalidSchedule, c.Spec.Schedule, errNoDueTime)
 		}
 		d.because("the schedule has no due time")
 		return false
@@ -239,16 +238,16 @@ func (d *decision) mayStart() bool {
 	return true
 }
 
-// saysTheSame reports whether what is wrong with two sets of rules, if anything, is the same, so that it need not be told again.
+// hasSameProblems reports whether two sets of rules have the same problems, which then need not be reported again.
 //
-// Differs: upstream tells it at every sync.
-func (r *Rules) saysTheSame(other *Rules) bool {
-	return r.key == other.key && slices.EqualFunc(r.badNotes, other.badNotes, func(a, b error) bool { return a.Error() == b.Error() })
+// Differs: upstream reports them at every sync.
+func (r *Rules) hasSameProblems(other *Rules) bool {
+	return r.key == other.key && slices.EqualFunc(r.annotationErrs, other.annotationErrs, func(a, b error) bool { return a.Error() == b.Error() })
 }
 
-// wakeAtNext asks for a decision at the next due time.
+// wakeAtNext asks for a decision at the next scheduled time.
 //
-// Differs: upstream waits another 100 ms, as a guard against clocks that differ; here a due time that has not come yet is simply
+// Differs: upstream waits another 100 ms, as a guard against clocks that differ; here a scheduled time that has not come yet is simply
 // waited for again.
 func (d *decision) wakeAtNext() {
 	from := d.anchor()

@@ -17,12 +17,12 @@ import (
 
 // turn is everything that a client can see of one decision.
 type turn struct {
-	Check, Replace, Start, Tidy []string
-	Events                      []string // type, reason, message
-	Wake                        string   // from now; "" never
-	Active                      []string // as they will be stored
-	LastSchedule, LastSuccess   string
-	Write                       Urgency
+	Check, Replace, Start, Prune []string
+	Events                       []string // type, reason, message
+	Wake                         string   // from now; "" never
+	Active                       []string // as they will be stored
+	LastSchedule, LastSuccess    string
+	Write                        Urgency
 }
 
 // situation is what a decision finds.
@@ -78,8 +78,8 @@ func (s situation) decide(t *testing.T) turn {
 	for _, st := range p.Start {
 		out.Start = append(out.Start, st.Name)
 	}
-	for _, d := range p.Tidy {
-		out.Tidy = append(out.Tidy, d.Name)
+	for _, d := range p.Prune {
+		out.Prune = append(out.Prune, d.Name)
 	}
 	for _, e := range append(p.Events, a.Events...) {
 		out.Events = append(out.Events, e.Type+" "+e.Reason+": "+e.Message)
@@ -114,15 +114,15 @@ func succeed(p Plan) Outcomes {
 			Name: s.Name, UID: types.UID("uid of " + s.Name), Controller: uid, Created: s.Due, Due: s.Due.UTC(),
 		}})
 	}
-	for range p.Tidy {
-		out.Tidy = append(out.Tidy, nil)
+	for range p.Prune {
+		out.Prune = append(out.Prune, nil)
 	}
 	return out
 }
 
 const uid = types.UID("3f2a9c1e-0000-4000-8000-000000000001")
 
-// job returns a Job that was started for a due time; more says how it fares.
+// job returns a Job that was started for a scheduled time; more says how it fares.
 func job(due string, more ...func(*Child)) Child {
 	c := Child{
 		Name: JobName("cj", at(due)), UID: types.UID("uid of " + JobName("cj", at(due))), Controller: uid,
@@ -484,7 +484,7 @@ func TestDecisions(t *testing.T) {
 				answers: startFails(apierrors.NewForbidden(resource, due11.Name, errors.New("exceeded quota")), nil),
 			},
 			turn{
-				Start: []string{due11.Name}, Tidy: []string{old.Name}, Events: []string{removed + old.Name},
+				Start: []string{due11.Name}, Prune: []string{old.Name}, Events: []string{removed + old.Name},
 				Wake: "0s", LastSchedule: "05-19 10:00:00", LastSuccess: "05-19 09:05:00", Write: AtOnce,
 			},
 		},
@@ -582,7 +582,7 @@ func TestDecisions(t *testing.T) {
 				},
 			},
 			turn{
-				Tidy: []string{job("2016-05-19 12:00:00").Name}, Events: []string{removed + job("2016-05-19 12:00:00").Name}, Wake: "30m0s",
+				Prune: []string{job("2016-05-19 12:00:00").Name}, Events: []string{removed + job("2016-05-19 12:00:00").Name}, Wake: "30m0s",
 				LastSchedule: "05-19 13:00:00", LastSuccess: "05-19 13:01:00", Write: AtOnce,
 			},
 		},
@@ -596,7 +596,7 @@ func TestDecisions(t *testing.T) {
 				},
 			},
 			turn{
-				Tidy:         []string{job("2016-05-19 12:00:00").Name, job("2016-05-19 13:00:00").Name},
+				Prune:        []string{job("2016-05-19 12:00:00").Name, job("2016-05-19 13:00:00").Name},
 				Events:       []string{removed + job("2016-05-19 12:00:00").Name, removed + job("2016-05-19 13:00:00").Name},
 				LastSchedule: "05-19 13:00:00", Wake: "30m0s",
 			},
@@ -619,17 +619,17 @@ func TestDecisions(t *testing.T) {
 				children: []Child{job("2016-05-19 11:00:00", ended(Complete, "2016-05-19 11:01:00"))},
 			},
 			turn{
-				Tidy: []string{due11.Name}, Events: []string{removed + due11.Name}, LastSchedule: "05-19 11:00:00", LastSuccess: "05-19 11:01:00",
+				Prune: []string{due11.Name}, Events: []string{removed + due11.Name}, LastSchedule: "05-19 11:00:00", LastSuccess: "05-19 11:01:00",
 				Wake: "30m0s", Write: AtOnce,
 			},
 		},
 		"an old Job cannot be deleted: the rest goes on": {
 			situation{
 				cron: newCronJob(hourly, history(0, 0), last("2016-05-19 10:00:00")), now: "2016-05-19 11:00:01", children: []Child{old},
-				answers: answering(func(o *Outcomes) { o.Tidy = []error{errRefused} }),
+				answers: answering(func(o *Outcomes) { o.Prune = []error{errRefused} }),
 			},
 			turn{
-				Start: []string{due11.Name}, Tidy: []string{old.Name}, Wake: "500ms", Active: []string{due11.Name},
+				Start: []string{due11.Name}, Prune: []string{old.Name}, Wake: "500ms", Active: []string{due11.Name},
 				Events:       []string{"Warning FailedDelete: Deleted job: connection refused", made + due11.Name},
 				LastSchedule: "05-19 11:00:00", LastSuccess: "05-19 09:05:00", Write: AtOnce,
 			},
@@ -637,26 +637,26 @@ func TestDecisions(t *testing.T) {
 		"an old Job could not be deleted just now: it waits for another try": {
 			situation{
 				cron: newCronJob(hourly, history(0, 0), last("2016-05-19 10:00:00"), suspended(true)), now: "2016-05-19 10:30:00",
-				children: []Child{old}, before: "2016-05-19 10:30:00", answersBefore: answering(func(o *Outcomes) { o.Tidy = []error{errRefused} }),
+				children: []Child{old}, before: "2016-05-19 10:30:00", answersBefore: answering(func(o *Outcomes) { o.Prune = []error{errRefused} }),
 			},
 			turn{Wake: "500ms", LastSchedule: "05-19 10:00:00", LastSuccess: "05-19 09:05:00", Write: AtOnce},
 		},
 		"an old Job could not be deleted, and the clock was set back since": {
 			situation{
 				cron: newCronJob(hourly, history(0, 0), last("2016-05-19 10:00:00"), suspended(true)), now: "2016-05-19 10:20:00",
-				children: []Child{old}, before: "2016-05-19 10:30:00", answersBefore: answering(func(o *Outcomes) { o.Tidy = []error{errRefused} }),
+				children: []Child{old}, before: "2016-05-19 10:30:00", answersBefore: answering(func(o *Outcomes) { o.Prune = []error{errRefused} }),
 			},
 			turn{
-				Tidy: []string{old.Name}, Events: []string{removed + old.Name},
+				Prune: []string{old.Name}, Events: []string{removed + old.Name},
 				LastSchedule: "05-19 10:00:00", LastSuccess: "05-19 09:05:00", Write: AtOnce,
 			},
 		},
 		"an old Job is gone already": {
 			situation{
 				cron: newCronJob(hourly, history(0, 0), last("2016-05-19 10:00:00")), now: "2016-05-19 10:30:00", children: []Child{old},
-				answers: answering(func(o *Outcomes) { o.Tidy = []error{apierrors.NewNotFound(resource, old.Name)} }),
+				answers: answering(func(o *Outcomes) { o.Prune = []error{apierrors.NewNotFound(resource, old.Name)} }),
 			},
-			turn{Tidy: []string{old.Name}, Wake: "30m0s", LastSchedule: "05-19 10:00:00", LastSuccess: "05-19 09:05:00", Write: AtOnce},
+			turn{Prune: []string{old.Name}, Wake: "30m0s", LastSchedule: "05-19 10:00:00", LastSuccess: "05-19 09:05:00", Write: AtOnce},
 		},
 		"an old Job is being deleted already": {
 			situation{

@@ -15,7 +15,7 @@ import (
 // Source: Kubernetes v1.37 CronJob controller.
 const SkewMetric = "cronjob_controller_job_creation_skew_duration_seconds"
 
-// Event is told on the CronJob.
+// Event is a Kubernetes event on the CronJob.
 type Event struct {
 	Type    string // corev1.EventTypeNormal or corev1.EventTypeWarning
 	Reason  string
@@ -36,8 +36,8 @@ const (
 	UnparseableEdit                  // the same, at the edit that made it so: schedule
 	InvalidSchedule                  // schedule, error
 	TooManyMissedTimes
-	MissSchedule  // due time, UTC
-	AlreadyActive // a due time is not started because an earlier Job still runs
+	MissSchedule  // scheduled time, UTC
+	AlreadyActive // a scheduled time is not started because an earlier Job still runs
 	FailedDelete  // error
 	Deleted       // name
 	FailedCreate  // error
@@ -48,14 +48,13 @@ const (
 	topics
 )
 
-// Wording is how a kind of CronJob speaks to its users.
+// Wording holds the event texts of one CronJob API.
 type Wording struct {
 	JobAPIVersion string        // of the Jobs that the status lists; their kind is Job
 	Events        [topics]Event // what events say, by topic; messages are formats of package fmt. Without a reason: nothing
 }
 
-// BatchWording returns the words of batch/v1 CronJobs: those of Kubernetes v1.37, which users and tools know letter for letter,
-// and one of our own.
+// BatchWording returns the exact events of Kubernetes v1.37, plus InvalidAnnotation.
 func BatchWording() Wording {
 	const normal, warning = corev1.EventTypeNormal, corev1.EventTypeWarning
 	return Wording{JobAPIVersion: "batch/v1", Events: [topics]Event{
@@ -82,7 +81,7 @@ func BatchWording() Wording {
 	}}
 }
 
-// VolcanoWording returns the words of CronJobs of Volcano: its reasons, as far as it has one.
+// VolcanoWording returns the events of Volcano CronJobs, with Volcano's reason wherever it has one.
 func VolcanoWording() Wording {
 	const normal, warning = corev1.EventTypeNormal, corev1.EventTypeWarning
 	w := BatchWording()

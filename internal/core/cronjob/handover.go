@@ -62,10 +62,10 @@ func CheckRelease(o Observed) error {
 	var next time.Time
 	d.asObserver(func() { next = d.builtInCandidate() })
 	if i := slices.IndexFunc(owed, func(due time.Time) bool { return !due.Equal(next) }); i >= 0 {
-		return fmt.Errorf("the run scheduled for %s is still waiting, and the built-in controller would drop it", told(owed[i]))
+		return fmt.Errorf("the run scheduled for %s is still waiting, and the built-in controller would drop it", formatTime(owed[i]))
 	}
 	if len(owed) == 0 && !next.IsZero() {
-		return fmt.Errorf("the built-in controller would start the run of %s, which the CronJob's annotations exclude", told(next))
+		return fmt.Errorf("the built-in controller would start the run of %s, which the CronJob's annotations exclude", formatTime(next))
 	}
 	return nil
 }

@@ -7,9 +7,8 @@ import (
 	"time"
 )
 
-// History returns the ledger as it would be if it were brought up to date now, oldest first. It needs nothing but what the API
-// server holds, so that it serves commands too: what the controller has not stored yet is told from the CronJob and its Jobs, and
-// due times of a suspension that is not over are counted up to now.
+// History returns the run history as of now, oldest first. It needs only API objects, so commands can call it: entries that
+// the controller has not stored yet are derived from the CronJob and its Jobs.
 func History(o Observed) []Tick {
 	d := replay(o)
 	d.ledger.trim(max(o.Options.LedgerSize, minLedger))
@@ -41,7 +40,7 @@ func replay(o Observed) *decision {
 			case t.Outcome == Waiting && t.Through.Before(d.deadline()):
 				t.Outcome = MissedDeadline // as its controller is about to find, or has found
 			case !stored && (t.Outcome == MissedLate || t.Outcome == Waiting && t.Detail == "" && !d.r.queues()):
-				t.Outcome = untold // only its controller knows whether it was away, or refused
+				t.Outcome = causeUnknown // only its controller knows whether it was away, or rejected
 			}
 		}
 	}
@@ -87,7 +86,7 @@ func (t Tick) String() string {
 		return "failed to create"
 	case Unobserved:
 		return "not observed"
-	case untold:
+	case causeUnknown:
 		return "not started"
 	}
 	return "unknown"
@@ -101,7 +100,7 @@ func (t Tick) Job(cronJob string) string {
 	return JobName(cronJob, t.Due)
 }
 
-// Why returns a sentence on the outcome, "" where it says everything itself.
+// Why returns the cause of the outcome, or "" if it needs none.
 func (t Tick) Why() string {
 	switch {
 	case !t.Inferred:
@@ -155,7 +154,7 @@ func (t Tick) cause() string {
 			return "startingDeadlineSeconds was over: " + t.Detail
 		}
 		return "startingDeadlineSeconds was over"
-	case untold:
+	case causeUnknown:
 		return "its controller has not said why yet; its events may"
 	case MissedLate:
 		return "the next due time came before this one could be started"

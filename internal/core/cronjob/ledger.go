@@ -16,22 +16,20 @@ import (
 	"github.com/drover-dev/drover/internal/core/schedule"
 )
 
-// LedgerAnnotation is where a CronJob keeps its ledger. The API server lets a write to /status change it, so that the ledger
-// travels with the status at no cost of its own.
+// LedgerAnnotation holds a CronJob's Ledger. For batch/v1, a status write can change it, so it needs no request of its own.
 const LedgerAnnotation = "drover.dev/ledger"
 
-// Ledger is the record of a CronJob's due times: what became of each, and what must be remembered across restarts to go on with
-// it.
+// Ledger is the run history of a CronJob, and the scheduling state that must survive a restart.
 type Ledger struct {
-	// Until says that every due time up to here is in Ticks, or was until it grew too old for them.
+	// Until says that every scheduled time up to here is in Ticks, or was until it grew too old for them.
 	Until time.Time
-	// Origin is after when due times follow from Key; what lies before stems from other schedules. Zero: from the beginning.
+	// Origin is after when scheduled times follow from Key; what lies before stems from other schedules. Zero: from the beginning.
 	Origin time.Time
 	// Floor is when the schedule was last seen to be edited or resumed under on-edit: future-only; zero: never.
 	Floor time.Time
 	// Suspended is since when the CronJob is known to be suspended; zero: it is not.
 	Suspended time.Time
-	// Key stands for the schedule that due times after Until follow from.
+	// Key stands for the schedule that scheduled times after Until follow from.
 	Key string
 	// Edge says that the next entry is the first of another schedule than those before.
 	Edge bool
@@ -42,15 +40,15 @@ type Ledger struct {
 	// Adopted is the latest generation that Drover has seen of an adopted CronJob, else 0. It confirms the handover.
 	Adopted int64
 
-	Ticks []Tick // by due time, none twice
+	Ticks []Tick // by scheduled time, none twice
 }
 
-// Tick is what became of a due time, or of several in a row to which the same happened.
+// Tick is the outcome of one scheduled time, or of consecutive ones that share it.
 type Tick struct {
 	Due     time.Time
-	Through time.Time // the last of Count due times, the same as Due where that is 1
+	Through time.Time // the last of Count scheduled times, the same as Due where that is 1
 	Count   int
-	Edge    bool // not to be joined with the entry before: the schedule has changed, or a due time of another one may come between
+	Edge    bool // not to be joined with the entry before: the schedule has changed, or a scheduled time of another one may come between
 
 	Outcome  Outcome
 	Inferred bool   // the outcome or result was deduced from the CronJob and its Jobs
@@ -62,10 +60,10 @@ type Tick struct {
 	Took   time.Duration // from the Job's creation to its end, in whole seconds
 }
 
-// Outcome says what became of a due time.
+// Outcome says the outcome of a scheduled time.
 type Outcome byte
 
-// The outcomes. Only Started is final for ever; the others can still become Started while theirs is the newest due time or they
+// The outcomes. Only Started is final for ever; the others can still become Started while theirs is the newest scheduled time or they
 // wait in a queue.
 const (
 	Started          Outcome = 'S' // Detail: the Job's name where it is not the usual one
@@ -73,25 +71,25 @@ const (
 	SkippedActive    Outcome = 'A' // Detail: the name of the Job that was still active
 	SkippedSuspended Outcome = 'P'
 	SkippedEdited    Outcome = 'E' // the schedule was edited before the start
-	SkippedMinute    Outcome = 'M' // a Job was started for another due time of the same minute
-	SkippedLimit     Outcome = 'Q' // too many due times were waiting
+	SkippedMinute    Outcome = 'M' // a Job was started for another scheduled time of the same minute
+	SkippedLimit     Outcome = 'Q' // too many scheduled times were waiting
 	SkippedElsewhere Outcome = 'X' // the status says that it was dealt with, and the ledger knows nothing of it
 	MissedAway       Outcome = 'O' // the controller was away
 	MissedDeadline   Outcome = 'D' // startingDeadlineSeconds was over
-	MissedLate       Outcome = 'L' // the next due time came before the start
+	MissedLate       Outcome = 'L' // the next scheduled time came before the start
 	FailedStart      Outcome = 'F' // Detail: the error
 	Unobserved       Outcome = 'Z' // the built-in controller may have started a Job that was deleted while Drover was down
 
-	untold Outcome = 'U' // not started, and its controller has not stored why yet; never stored
+	causeUnknown Outcome = 'U' // not started, and its controller has not stored why yet; never stored
 )
 
-// open reports whether the due time is still to be started.
+// open reports whether the scheduled time is still to be started.
 func (o Outcome) open() bool { return o == Waiting }
 
 // maxDetail bounds what an entry can say beyond its outcome.
 const maxDetail = 96
 
-// at returns the index of the entry that holds the due time, or where it belongs, and whether it is there.
+// at returns the index of the entry that holds the scheduled time, or where it belongs, and whether it is there.
 func (l *Ledger) at(due time.Time) (int, bool) {
 	return slices.BinarySearchFunc(l.Ticks, due, func(t Tick, due time.Time) int {
 		switch {
@@ -104,7 +102,7 @@ func (l *Ledger) at(due time.Time) (int, bool) {
 	})
 }
 
-// find returns the entry that holds the due time, or nil. For an entry of several due times it is right by range only.
+// find returns the entry that holds the scheduled time, or nil. For an entry of several scheduled times it is right by range only.
 func (l *Ledger) find(due time.Time) *Tick {
 	if i, ok := l.at(due); ok {
 		return &l.Ticks[i]
@@ -112,13 +110,13 @@ func (l *Ledger) find(due time.Time) *Tick {
 	return nil
 }
 
-// started reports whether a Job was started for the due time.
+// started reports whether a Job was started for the scheduled time.
 func (l *Ledger) started(due time.Time) bool {
 	t := l.find(due)
 	return t != nil && t.Outcome == Started
 }
 
-// lastStart returns the newest due time that was started, or the zero time.
+// lastStart returns the newest scheduled time that was started, or the zero time.
 func (l *Ledger) lastStart() time.Time {
 	for i := len(l.Ticks) - 1; i >= 0; i-- {
 		if l.Ticks[i].Outcome == Started {
@@ -128,8 +126,8 @@ func (l *Ledger) lastStart() time.Time {
 	return time.Time{}
 }
 
-// isolate makes an entry of its own for a due time that is part of one of several, and returns it, or nil if the ledger does not
-// have the due time. s is the schedule from which due times follow at present.
+// isolate makes an entry of its own for a scheduled time that is part of one of several, and returns it, or nil if the ledger does not
+// have the scheduled time. s is the schedule from which scheduled times follow at present.
 func (l *Ledger) isolate(s *schedule.Schedule, due time.Time) *Tick {
 	i, ok := l.at(due)
 	if !ok {
@@ -141,7 +139,7 @@ func (l *Ledger) isolate(s *schedule.Schedule, due time.Time) *Tick {
 	l.cut(s, i, due)
 	i, ok = l.at(due)
 	if !ok {
-		return nil // not a due time of that entry
+		return nil // not a scheduled time of that entry
 	}
 	l.cut(s, i, due.Add(-1))
 	if i, ok = l.at(due); !ok || l.Ticks[i].Count != 1 {
@@ -150,7 +148,7 @@ func (l *Ledger) isolate(s *schedule.Schedule, due time.Time) *Tick {
 	return &l.Ticks[i]
 }
 
-// cut divides entry i into the due times up to at and those after it, where there are both.
+// cut divides entry i into the scheduled times up to at and those after it, where there are both.
 func (l *Ledger) cut(s *schedule.Schedule, i int, at time.Time) {
 	t := l.Ticks[i]
 	if s == nil || t.Count == 1 || at.Before(t.Due) || !at.Before(t.Through) {
@@ -171,7 +169,7 @@ func (l *Ledger) cut(s *schedule.Schedule, i int, at time.Time) {
 	l.Ticks = slices.Insert(l.Ticks, i+1, tail)
 }
 
-// set records an outcome for a due time, in place of what is known of it. It never takes back that a Job was started.
+// set records an outcome for a scheduled time, in place of what is known of it. It never takes back that a Job was started.
 func (l *Ledger) set(s *schedule.Schedule, t Tick) {
 	t.Count, t.Through = 1, t.Due
 	t.Detail = clip(t.Detail)
@@ -190,8 +188,8 @@ func (l *Ledger) set(s *schedule.Schedule, t Tick) {
 	l.Ticks = slices.Insert(l.Ticks, i, t)
 }
 
-// wedge makes room for a due time inside entry i, which stems from another schedule that is not known any more, and returns its
-// place. The due times of the entry are shared out by the time they cover, and a second is left on both sides.
+// wedge makes room for a scheduled time inside entry i, which stems from another schedule that is not known any more, and returns its
+// place. The scheduled times of the entry are shared out by the time they cover, and a second is left on both sides.
 func (l *Ledger) wedge(i int, due time.Time) int {
 	t := l.Ticks[i]
 	head, tail := t, t
@@ -226,7 +224,7 @@ func (t Tick) sound() Tick {
 	return t
 }
 
-// add records a run of due times that are later than all others.
+// add records a run of scheduled times that are later than all others.
 func (l *Ledger) add(run schedule.Run, o Outcome, detail string) {
 	if run.Count > 0 {
 		l.Ticks = append(l.Ticks, Tick{
@@ -236,7 +234,7 @@ func (l *Ledger) add(run schedule.Run, o Outcome, detail string) {
 	}
 }
 
-// noteGone records that a Job was deleted by somebody before it ended.
+// noteGone records that a Job was deleted before it finished.
 func (l *Ledger) noteGone(cronJob, job string) {
 	for i := range l.Ticks {
 		if t := &l.Ticks[i]; t.Outcome == Started && t.Result == Running && JobName(cronJob, t.Due) == job {
@@ -296,8 +294,7 @@ func (l *Ledger) merge(other Ledger) {
 	l.Origin, l.Floor = later(l.Origin, other.Origin), later(l.Floor, other.Floor)
 }
 
-// bare reports whether the ledger says nothing that does not follow from the CronJob and its Jobs as they are stored, so that it
-// need not be written for its own sake.
+// bare reports whether the ledger can be derived from the CronJob and its Jobs, and so is not worth a write.
 func (l *Ledger) bare(c *CronJob) bool {
 	if l.BuiltIn || l.Adopted != 0 {
 		return false
@@ -322,9 +319,9 @@ const ledgerVersion = "1"
 // Encode returns the ledger as text, about a dozen bytes for an ordinary entry: words with blanks between them. The first two
 // are the version and the first characters of the CronJob's UID. Those of the head follow, then a semicolon and the entries. A
 // word of the head is a letter and a value: A Until, B Origin, C Suspended, F Floor,
-// G Generation, K Key, E Edge. An entry is the seconds from the
-// last due time before, the outcome's letter, and parts that are a letter and a value each, left out where they say nothing: E
-// Edge, N Count less one and U the seconds from Due to Through, L Late in milliseconds, R the first letter of Result, T Took in seconds,
+// G Generation, K Key, E Edge, H Adopted, I BuiltIn. An entry is the seconds from the
+// last scheduled time before, the outcome's letter, and parts that are a letter and a value each, left out where they say nothing: E
+// Edge, I Inferred, N Count less one and U the seconds from Due to Through, L Late in milliseconds, R the first letter of Result, T Took in seconds,
 // and last a colon and Detail, escaped as in a URL. Numbers are in base 36; times are seconds since 1970.
 func (l Ledger) Encode(uid types.UID) string {
 	b := make([]byte, 0, 64+16*len(l.Ticks))
@@ -492,7 +489,7 @@ func (l *Ledger) decodeHead(word string) error {
 // maxUnix bounds times in a ledger: the end of the year 9999.
 const maxUnix = 253402300799
 
-// decodeTick reads an entry; last is the due time before it.
+// decodeTick reads an entry; last is the scheduled time before it.
 func decodeTick(word string, last int64) (Tick, error) {
 	bad := func() (Tick, error) { return Tick{}, fmt.Errorf("reading entry %q of a ledger: %w", word, errLedger) }
 	head, detail, _ := strings.Cut(word, ":")

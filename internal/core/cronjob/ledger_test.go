@@ -22,7 +22,7 @@ func mustSchedule(tb testing.TB, expr string) *schedule.Schedule {
 	return s.In(time.UTC)
 }
 
-// one is an entry of one due time, and several an entry of more.
+// one is an entry of one scheduled time, and several an entry of more.
 func one(due string, o Outcome) Tick { return several(due, due, 1, o) }
 
 func several(from, through string, n int, o Outcome) Tick {

@@ -11,9 +11,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// Memory is what a controller keeps of a CronJob between decisions: what has happened and is not stored yet, and what need not be
-// asked or said twice. The zero value knows nothing. A memory that is lost costs repeated questions and events, and loses no due
-// time and starts none twice. It is immutable: every Account returns a new one.
+// Memory is what a controller keeps between decisions: unwritten changes, and what it has already checked or reported.
+// Losing it repeats requests and events, but neither loses nor repeats a run. The zero value is empty. It is immutable.
 type Memory struct {
 	rules   *Rules  // of the decision before; nil: there was none
 	pending Changes // of the status, in addition to what is stored
@@ -30,10 +29,10 @@ type Memory struct {
 	seen   []types.UID            // active Jobs that the cache has shown
 	unseen []sighting             // active Jobs that it has not shown yet
 	gone   map[types.UID]struct{} // Jobs that we have deleted and the cache may still show
-	kept   map[types.UID]retry    // finished Jobs beyond those that are kept whose deletion did not work
+	kept   map[types.UID]retry    // finished Jobs beyond those that are kept whose deletion failed
 	said   map[types.UID]struct{} // unexpected Jobs that were reported
 
-	failedDue time.Time // the due time whose start did not work
+	failedDue time.Time // the scheduled time whose start failed
 	failures  int       // in a row
 	retryAt   time.Time // zero: nothing is to be retried
 	unsure    time.Time // until then the cache may show that it worked all the same
@@ -45,14 +44,13 @@ type sighting struct {
 	at  time.Time
 }
 
-// retry is what is known of something that did not work and is to be tried again.
+// retry is the backoff state of a failed request.
 type retry struct {
 	failures int // in a row
 	at       time.Time
 }
 
-// Changes are what a status must say in addition to what is stored. They can be applied to any later version of it, any number of
-// times.
+// Changes are unwritten changes to a status. They can be applied to any later version of it, any number of times.
 type Changes struct {
 	Add                       []corev1.ObjectReference
 	Remove                    []types.UID
@@ -122,7 +120,7 @@ func lists(active []corev1.ObjectReference, uid types.UID) bool {
 	return slices.ContainsFunc(active, func(ref corev1.ObjectReference) bool { return ref.UID == uid })
 }
 
-// Urgency says how long what is to be stored may wait, so that changes close together share one write.
+// Urgency is how soon a Record must be written.
 type Urgency int
 
 // The urgencies, each more urgent than the one before.

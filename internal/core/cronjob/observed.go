@@ -9,21 +9,21 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// Observed is everything one decision may look at. Nothing in this package changes it.
+// Observed is the input of one decision. This package never modifies it.
 type Observed struct {
-	CronJob  *CronJob // the newest version known: from the cache, or the answer to a write of ours
+	CronJob  *CronJob // the newest version known: from the cache, or the response to our own write
 	Rules    *Rules   // what Read made of that version
 	Children []Child  // every Job controlled by CronJob, in any order, from the cache, and those that had ended when they were deleted lately
 	Memory   Memory   // what the last Account returned; the zero value after a start
 	Now      time.Time
 	Due      bool // the time at which the last plan asked to be woken had come before anything else was seen
 	// Awake is since when the controller has followed this CronJob without a break: since its start, or since the machine
-	// woke or the clock was set forward. Due times before it passed while nobody looked.
+	// woke or the clock was set forward. Scheduled times before it passed unobserved.
 	Awake   time.Time
 	Options Options
 }
 
-// Options are the bounds of decisions, as a value.
+// Options holds the limits and event texts of decisions.
 type Options struct {
 	Wording Wording // how events are worded
 
@@ -33,11 +33,11 @@ type Options struct {
 	MaxStarts int
 	// CacheLag is how long a Job that we created may be missing in the cache before the API server is asked for it.
 	CacheLag time.Duration
-	// RetryBase and RetryMax bound the wait after a start that was refused: RetryBase, doubled each time. RetryOutage is the
+	// RetryBase and RetryMax bound the wait after a start that was rejected: RetryBase, doubled each time. RetryOutage is the
 	// bound where the API server could not be reached or had trouble of its own. A finished Job that could not be deleted, for
 	// whatever reason, waits from RetryBase to RetryMax.
 	RetryBase, RetryMax, RetryOutage time.Duration
-	// Grace is by how much a due time may lie before Awake and still count as seen, where missed times are not caught up.
+	// Grace is by how much a scheduled time may lie before Awake and still count as seen, where missed times are not caught up.
 	Grace time.Duration
 }
 
@@ -53,14 +53,14 @@ func DefaultOptions() Options {
 	}
 }
 
-// VolcanoOptions returns the bounds and texts for CronJobs of Volcano.
+// VolcanoOptions returns the bounds and texts for Volcano CronJobs.
 func VolcanoOptions() Options {
 	o := DefaultOptions()
 	o.Wording = VolcanoWording()
 	return o
 }
 
-// CronJob is what this package looks at of a CronJob of any kind.
+// CronJob holds the fields of a batch/v1 or Volcano CronJob that decisions use.
 type CronJob struct {
 	Namespace, Name string
 	UID             types.UID
@@ -92,7 +92,7 @@ type Status struct {
 	LastSchedule, LastSuccess time.Time
 }
 
-// Concurrency says what happens to a due time while Jobs of earlier ones are active.
+// Concurrency says what happens to a scheduled time while Jobs of earlier ones are active.
 type Concurrency string
 
 // The concurrency policies. Enqueue is chosen by annotation.
@@ -100,10 +100,10 @@ const (
 	Allow   Concurrency = "Allow"
 	Forbid  Concurrency = "Forbid"
 	Replace Concurrency = "Replace"
-	Enqueue Concurrency = "Enqueue" // due times wait for a free place, in order
+	Enqueue Concurrency = "Enqueue" // scheduled times wait for active Jobs to finish, in order
 )
 
-// Child is what this package looks at of a Job of any kind.
+// Child holds the fields of a batch/v1 or Volcano Job that decisions use.
 type Child struct {
 	Name, ResourceVersion string
 	UID                   types.UID
@@ -112,27 +112,27 @@ type Child struct {
 	Created    time.Time
 	Started    time.Time // zero: has not started yet
 	Deleting   bool
-	Due        time.Time // the due time it was started for, as it says itself; zero: none
-	Manual     bool      // started by hand
-	Triggered  bool      // started by hand, under the concurrency policy
+	Due        time.Time // the scheduled time it was started for, as it says itself; zero: none
+	Manual     bool      // started manually
+	Triggered  bool      // started manually, under the concurrency policy
 	Result     Result
 	Terminated bool      // a Volcano Job in phase Terminated; its Result is Failed
-	Ended      time.Time // zero: not yet, or nobody knows
+	Ended      time.Time // zero: not yet, or unknown
 }
 
 // Result says how a Job ended.
 type Result string
 
-// The results. The first two are told by the Job itself and are the condition types of a batch/v1 Job.
+// The results. The first two are reported by the Job itself and are the condition types of a batch/v1 Job.
 const (
 	Running  Result = ""
 	Complete Result = "Complete"
 	Failed   Result = "Failed"
 	Replaced Result = "Replaced" // deleted to make room for the next
-	Gone     Result = "Gone"     // deleted by somebody while it ran
+	Gone     Result = "Gone"     // deleted by a user while it ran
 )
 
-// finished reports whether the Job has ended by itself.
+// finished reports whether the Job has finished.
 func (c *Child) finished() bool { return c.Result != Running }
 
 // scheduledBy reports whether c is the Job that the CronJob of that name starts for c.Due.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	batchv1 "k8s.io/api/batch/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
 )
 
@@ -33,9 +33,9 @@ func Preview(before *Observed, after Observed) Forecast {
 	const maxRounds = 10 // one start round, and a few in which pruning waits for the status
 	for range maxRounds {
 		p := Decide(o)
-		f.Start, f.Replace, f.Prune = append(f.Start, p.Start...), append(f.Replace, p.Replace...), append(f.Prune, p.Tidy...)
+		f.Start, f.Replace, f.Prune = append(f.Start, p.Start...), append(f.Replace, p.Replace...), append(f.Prune, p.Prune...)
 		f.NextRun = simulateSync(&o, p).Summary.NextRun
-		if len(p.Check)+len(p.Start)+len(p.Tidy) == 0 && !p.AfterStore {
+		if len(p.Check)+len(p.Start)+len(p.Prune) == 0 && !p.AfterStore {
 			break
 		}
 	}
@@ -52,9 +52,9 @@ func alone(o Observed) Observed {
 
 // simulateSync applies a plan to o.
 func simulateSync(o *Observed, p Plan) Accounting {
-	out := Outcomes{Replace: make([]error, len(p.Replace)), Tidy: make([]error, len(p.Tidy))}
+	out := Outcomes{Replace: make([]error, len(p.Replace)), Prune: make([]error, len(p.Prune))}
 	for _, ref := range p.Check {
-		out.Check = append(out.Check, CheckOutcome{Err: apierrors.NewNotFound(batchv1.Resource("jobs"), ref.Name)})
+		out.Check = append(out.Check, CheckOutcome{Err: apierrors.NewNotFound(schema.GroupResource{Resource: "jobs"}, ref.Name)})
 	}
 	for _, s := range p.Start {
 		job := Child{Name: s.Name, UID: types.UID(s.Name), Controller: o.CronJob.UID, Created: o.Now, Due: s.Due.UTC()}

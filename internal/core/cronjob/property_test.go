@@ -68,7 +68,7 @@ type life struct {
 	r     *rand.Rand
 	eras  []era
 	names map[string]bool
-	last  time.Time     // the due time of the newest Job
+	last  time.Time     // the scheduled time of the newest Job
 	back  time.Duration // by how much the clock was set back in all
 	rough bool          // the ledger cannot be exact
 	lost  bool          // something failed in the sync that goes on
@@ -77,8 +77,8 @@ type life struct {
 // era is a time in which one schedule was in force.
 type era struct {
 	schedule *schedule.Schedule
-	from     time.Time // where its chain of due times begins
-	edited   time.Time // due times up to here are not its
+	from     time.Time // where its chain of scheduled times begins
+	edited   time.Time // scheduled times up to here are not its
 	until    time.Time
 	past     []time.Time // the newest of those, which may be started all the same
 }
@@ -183,7 +183,7 @@ func ledgerOf(c *batchv1.CronJob) map[string]string {
 	return nil
 }
 
-// horizon returns a time in which a few hundred due times pass.
+// horizon returns a time in which a few hundred scheduled times pass.
 func (l *life) horizon() time.Duration {
 	s := Read(FromBatch(l.cron), time.LoadLocation, time.UTC).Schedule()
 	d := time.Hour
@@ -198,7 +198,7 @@ func (l *life) beginEra(from time.Time) {
 	l.eras = append(l.eras, era{schedule: rules.Schedule(), from: from, edited: from})
 }
 
-// editSchedule edits the CronJob and notes from when on which schedule is in force. An edit that would make far more due times
+// editSchedule edits the CronJob and notes from when on which schedule is in force. An edit that would make far more scheduled times
 // than the rest of the life has is left out.
 func (l *life) editSchedule(horizon time.Duration, options ...option) {
 	if l.ctl == nil {
@@ -227,10 +227,10 @@ func (l *life) editSchedule(horizon time.Duration, options ...option) {
 	}
 	from := edited
 	if after.schedule.Every() > 0 {
-		from = begin(l.observe()).anchor() // what the controller takes for the last due time that was started
+		from = begin(l.observe()).anchor() // what the controller takes for the last scheduled time that was started
 	}
-	// The ledger can only divide entries of the schedule before. Where an edit makes a due time of still earlier schedules
-	// startable, or due times overlap because the clock is behind, it tells roughly what it told exactly.
+	// The ledger can only divide entries of the schedule before. Where an edit makes a scheduled time of still earlier schedules
+	// startable, or scheduled times overlap because the clock is behind, it tells roughly what it told exactly.
 	l.rough = l.rough || l.back > 0
 	past := []time.Time{after.schedule.Between(anchor, l.now).Last, after.schedule.Between(anchor, edited).Last}
 	for _, at := range past {
@@ -364,7 +364,7 @@ func (l *life) checkSync(o Observed, p Plan, a Accounting) {
 	if a.Wake.IsZero() {
 		l.t.Errorf("%v: nothing will wake this CronJob; %v", l.now, p.Because)
 	}
-	edited := o.Memory.rules != nil && o.Memory.rules.key != o.Rules.key // holds past due times back until the next decision
+	edited := o.Memory.rules != nil && o.Memory.rules.key != o.Rules.key // holds past scheduled times back until the next decision
 	if failed || edited || len(p.Check) > 0 || l.lag > 0 || l.ctl == nil || l.ctl.cron.ResourceVersion != l.cron.ResourceVersion {
 		return
 	}
@@ -381,14 +381,14 @@ func (l *life) checkSync(o Observed, p Plan, a Accounting) {
 		}
 	}
 	for _, c := range o.Children {
-		planned := slices.ContainsFunc(slices.Concat(p.Tidy, p.Replace), func(d Deletion) bool { return d.UID == c.UID })
+		planned := slices.ContainsFunc(slices.Concat(p.Prune, p.Replace), func(d Deletion) bool { return d.UID == c.UID })
 		if j := l.jobs[c.Name]; (j == nil || j.UID != c.UID || ChildFromBatch(j) != c) && !planned {
 			return // likewise
 		}
 	}
 	moreToStart := len(p.Start) == o.Options.MaxStarts
 	q := Decide(again)
-	if len(q.Check)+len(q.Replace)+len(q.Tidy)+len(q.Events) > 0 || len(q.Start) > 0 && !moreToStart {
+	if len(q.Check)+len(q.Replace)+len(q.Prune)+len(q.Events) > 0 || len(q.Start) > 0 && !moreToStart {
 		l.t.Errorf("%v: decided again, the plan is not empty: %v\nafter %v", l.now, q.Because, p.Because)
 	}
 }

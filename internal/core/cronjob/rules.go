@@ -17,20 +17,20 @@ import (
 
 // The annotations that ask for more than upstream does. Without them a CronJob behaves as under the built-in controller.
 const (
-	// AnnotationDST says what becomes of local times that a change of the clocks removes or repeats: upstream, once, skip or
+	// AnnotationDST says what becomes of local times that a DST change removes or repeats: upstream, once, skip or
 	// both, as schedule.DST explains them.
 	AnnotationDST = "drover.dev/dst"
-	// AnnotationCatchUp says which due times that could not be started when they were due are started later: latest, none or
+	// AnnotationCatchUp says which scheduled times that could not be started when they were due are started later: latest, none or
 	// all.
 	AnnotationCatchUp = "drover.dev/catch-up"
-	// AnnotationCatchUpLimit bounds how many due times wait to be started, from 1 to 10000; the newest stay.
+	// AnnotationCatchUpLimit bounds how many scheduled times wait to be started, from 1 to 10000; the newest stay.
 	AnnotationCatchUpLimit = "drover.dev/catch-up-limit"
 	// AnnotationSpread moves every start by a fixed time inside this window, from 1s to 24h, so that objects with the same
-	// schedule do not all start at once. Due times themselves, and with them the names of Jobs, stay.
+	// schedule do not all start at once. Scheduled times themselves, and with them the names of Jobs, stay.
 	AnnotationSpread = "drover.dev/spread"
-	// AnnotationOnEdit with the value future-only keeps an edited or resumed schedule from starting due times of before.
+	// AnnotationOnEdit with the value future-only keeps an edited or resumed schedule from starting scheduled times of before.
 	AnnotationOnEdit = "drover.dev/on-edit"
-	// AnnotationConcurrency with the value Enqueue lets due times wait for a free place, in order.
+	// AnnotationConcurrency with the value Enqueue lets scheduled times wait for active Jobs to finish, in order.
 	AnnotationConcurrency = "drover.dev/concurrency"
 	// AnnotationMaxActive is how many Jobs may be active at a time under Enqueue, from 1 on.
 	AnnotationMaxActive = "drover.dev/max-active"
@@ -68,7 +68,7 @@ const (
 	maxSpread           = 24 * time.Hour
 )
 
-// CatchUp says which due times that could not be started when they were due are started later.
+// CatchUp says which scheduled times that could not be started when they were due are started later.
 type CatchUp string
 
 // The values of AnnotationCatchUp.
@@ -83,8 +83,8 @@ type Rules struct {
 	role Role
 
 	schedule *schedule.Schedule // nil: it cannot be read
-	zone     *time.Location     // in which due times are told
-	offset   time.Duration      // how long after a due time its start is: the place in the spread window
+	zone     *time.Location     // in which scheduled times are reported
+	offset   time.Duration      // how long after a scheduled time its start is: the place in the spread window
 
 	concurrency Concurrency
 	maxActive   int
@@ -94,17 +94,17 @@ type Rules struct {
 	dst         schedule.DST
 	bothDays    bool
 
-	key          string // stands for what the due times follow from
-	annotatedKey string // key under the roles that apply AnnotationDST
-	zoneErr      error
-	parseErr     error
-	badNotes     []error // annotations that are not understood, and therefore ignored
+	key            string // stands for what the scheduled times follow from
+	annotatedKey   string // key under the roles that apply AnnotationDST
+	zoneErr        error
+	parseErr       error
+	annotationErrs []error // annotations that are not understood, and therefore ignored
 
 	unsupported bool // the schedule names a zone itself
 }
 
-// Read returns the rules of a CronJob. zones finds the time zones that it names; local is the zone of schedules that name none.
-// What is wrong with a CronJob is part of its rules: Decide tells it.
+// Read returns the rules of a CronJob for its StoredRole. zones loads time zones, and local applies to schedules that set
+// none. Errors become part of the rules, and Decide reports them.
 func Read(c *CronJob, zones schedule.Zones, local *time.Location) *Rules {
 	return ReadAs(StoredRole(c), c, zones, local)
 }
@@ -130,7 +130,7 @@ func (r *Rules) ofBuiltIn(c *CronJob) *Rules {
 	}
 	for _, key := range schedulingAnnotations {
 		if _, set := c.Annotations[key]; set {
-			plain.badNotes = append(slices.Clip(plain.badNotes), fmt.Errorf(
+			plain.annotationErrs = append(slices.Clip(plain.annotationErrs), fmt.Errorf(
 				"annotation %s has no effect while the built-in controller schedules this CronJob: run \"drover adopt %s\"", key, c.Name))
 		}
 	}
@@ -139,7 +139,7 @@ func (r *Rules) ofBuiltIn(c *CronJob) *Rules {
 
 func parseRules(c *CronJob, zones schedule.Zones, local *time.Location) *Rules {
 	r := &Rules{zone: time.UTC, concurrency: c.Spec.Concurrency, maxActive: 1, catchUp: CatchUpLatest, limit: defaultCatchUpLimit}
-	r.badNotes = r.annotations(c)
+	r.annotationErrs = r.annotations(c)
 
 	text := c.Spec.Schedule
 	zone := local
@@ -169,15 +169,14 @@ func parseRules(c *CronJob, zones schedule.Zones, local *time.Location) *Rules {
 	r.schedule = s.In(zone).WithDST(r.dst).WithBothDays(r.bothDays)
 	if r.queues() && r.isSubMinute() {
 		// Jobs are named by the minute: a queue could not start them all.
-		r.badNotes = append(r.badNotes, fmt.Errorf("annotations %s and %s are ignored: the schedule %q is due more than once a minute, "+
+		r.annotationErrs = append(r.annotationErrs, fmt.Errorf("annotations %s and %s are ignored: the schedule %q is due more than once a minute, "+
 			"and only one Job a minute can be started: use @every 1m or more", AnnotationCatchUp, AnnotationConcurrency, s))
 		r.concurrency, r.catchUp = c.Spec.Concurrency, CatchUpLatest
 	}
 	return r
 }
 
-// fingerprint returns a short text that changes whenever the due times may, but for the zone of schedules that name none: who
-// reads a record need not know it.
+// fingerprint changes whenever the scheduled times may. It leaves out the local time zone, which clients do not know.
 func fingerprint(s Spec, dst schedule.DST) string {
 	h := fnv.New64a()
 	zone := "local"
@@ -188,7 +187,7 @@ func fingerprint(s Spec, dst schedule.DST) string {
 	return strconv.FormatUint(h.Sum64()>>24, 36)
 }
 
-// Schedule returns the schedule in its zone and under its rule for changes of the clocks, or nil when it cannot be read.
+// Schedule returns the schedule in its zone and under its rule for DST changes, or nil when it cannot be read.
 func (r *Rules) Schedule() *schedule.Schedule { return r.schedule }
 
 // Role returns the role for which the rules were read.
@@ -199,36 +198,36 @@ func (r *Rules) Concurrency() Concurrency { return r.concurrency }
 
 // Problems returns the errors in the schedule and time zone, and the annotations that are invalid or have no effect.
 func (r *Rules) Problems() []error {
-	return slices.DeleteFunc(append([]error{r.zoneErr, r.parseErr}, r.badNotes...), func(err error) bool { return err == nil })
+	return slices.DeleteFunc(append([]error{r.zoneErr, r.parseErr}, r.annotationErrs...), func(err error) bool { return err == nil })
 }
 
-// Key returns a short text that stands for what the due times follow from: see Ledger.Key.
+// Key returns a short text that stands for what the scheduled times follow from: see Ledger.Key.
 func (r *Rules) Key() string { return r.key }
 
-// Offset returns how long after a due time its start is.
+// Offset returns how long after a scheduled time its start is.
 func (r *Rules) Offset() time.Duration { return r.offset }
 
 // isSubMinute reports whether several scheduled times can share a minute, and so a Job name.
 func (r *Rules) isSubMinute() bool { return r.schedule.Every() > 0 && r.schedule.Every() < time.Minute }
 
-// queues reports whether more than one due time can wait to be started.
+// queues reports whether more than one scheduled time can wait to be started.
 func (r *Rules) queues() bool {
 	return r.concurrency == Enqueue || r.catchUp == CatchUpAll && r.concurrency != Replace
 }
 
-// catchesUpAll reports whether every missed due time is started. Where each start would end the one before, only the last makes
+// catchesUpAll reports whether every missed scheduled time is started. Where each start would end the one before, only the last makes
 // sense.
 func (r *Rules) catchesUpAll() bool { return r.catchUp == CatchUpAll && r.concurrency != Replace }
 
 // ValidateAnnotations returns what is wrong with the annotations of a CronJob, each with the annotation's name and what to do
-// about it. A controller ignores such annotations; admission may refuse them.
+// about it. A controller ignores such annotations; admission may reject them.
 func ValidateAnnotations(c *CronJob) []error {
 	return new(Rules).annotations(c)
 }
 
 // annotations reads the annotations into r and returns what is wrong with them.
 func (r *Rules) annotations(c *CronJob) []error {
-	n := notes{of: c.Annotations}
+	n := annotationReader{of: c.Annotations}
 	n.oneOf(AnnotationDST, map[string]func(){
 		"upstream": func() {},
 		"once":     func() { r.dst = schedule.Once },
@@ -271,7 +270,7 @@ func (r *Rules) annotations(c *CronJob) []error {
 		window, err := time.ParseDuration(text)
 		switch {
 		case err != nil:
-			n.bad(AnnotationSpread, "%q is no duration: write one such as 90s, 10m or 1h30m", text)
+			n.bad(AnnotationSpread, "%q is not a duration such as 90s, 10m or 1h30m", text)
 		case window < time.Second || window > maxSpread:
 			n.bad(AnnotationSpread, "%s is out of range: use 1s to 24h", text)
 		default:
@@ -288,14 +287,14 @@ func (r *Rules) annotations(c *CronJob) []error {
 	return n.errs
 }
 
-// notes reads annotations and collects what is wrong with them.
-type notes struct {
+// annotationReader reads annotations and collects what is wrong with them.
+type annotationReader struct {
 	of   map[string]string
 	errs []error
 }
 
 // checkSwitches validates the annotations that FromBatch and FromVolcano interpret.
-func (n *notes) checkSwitches(c *CronJob) {
+func (n *annotationReader) checkSwitches(c *CronJob) {
 	n.oneOf(AnnotationPruneTerminated, map[string]func(){"false": func() {}, "true": func() {
 		if !c.Volcano {
 			n.bad(AnnotationPruneTerminated, "it applies only to Volcano CronJobs")
@@ -317,11 +316,11 @@ func (n *notes) checkSwitches(c *CronJob) {
 	}
 }
 
-func (n *notes) bad(key, format string, args ...any) {
+func (n *annotationReader) bad(key, format string, args ...any) {
 	n.errs = append(n.errs, fmt.Errorf("annotation %s is ignored: "+format, append([]any{key}, args...)...))
 }
 
-func (n *notes) oneOf(key string, values map[string]func(), choice string) {
+func (n *annotationReader) oneOf(key string, values map[string]func(), choice string) {
 	text, ok := n.of[key]
 	if !ok {
 		return
@@ -333,18 +332,18 @@ func (n *notes) oneOf(key string, values map[string]func(), choice string) {
 	n.bad(key, "%q is not known: use %s", text, choice)
 }
 
-func (n *notes) number(key string, low, high int, apply func(int)) {
+func (n *annotationReader) number(key string, low, high int, apply func(int)) {
 	text, ok := n.of[key]
 	if !ok {
 		return
 	}
 	v, err := strconv.Atoi(text)
 	if err != nil || v < low || v > high {
-		n.bad(key, "%q is no whole number from %d to %d", text, low, high)
+		n.bad(key, "%q is not an integer from %d to %d", text, low, high)
 		return
 	}
 	apply(v)
 }
 
-// errNoDueTime is upstream's text for a schedule without due times, whose first two are the same.
+// errNoDueTime is upstream's text for a schedule without scheduled times, whose first two are the same.
 var errNoDueTime = errors.New("time difference between two schedules is less than 1 second")

@@ -12,7 +12,7 @@ import (
 	"github.com/drover-dev/drover/internal/core/schedule"
 )
 
-// asRead is what became of a CronJob's annotations.
+// asRead is the outcome of a CronJob's annotations.
 type asRead struct {
 	DST         schedule.DST
 	Offset      time.Duration
@@ -52,11 +52,11 @@ func TestAnnotationsAreReadOrRefusedInWords(t *testing.T) {
 		})},
 		"a limit beyond bounds": {newCronJob(hourly, annotated(AnnotationCatchUp, "all", AnnotationCatchUpLimit, "10001")), plain(func(r *asRead) {
 			r.CatchUp = CatchUpAll
-			r.Bad = []string{`annotation drover.dev/catch-up-limit is ignored: "10001" is no whole number from 1 to 10000`}
+			r.Bad = []string{`annotation drover.dev/catch-up-limit is ignored: "10001" is not an integer from 1 to 10000`}
 		})},
 		"spread": {newCronJob(hourly, annotated(AnnotationSpread, "10m")), plain(func(r *asRead) { r.Offset = 118 * time.Second })},
 		"spread that is no duration": {newCronJob(hourly, annotated(AnnotationSpread, "10")), plain(func(r *asRead) {
-			r.Bad = []string{`annotation drover.dev/spread is ignored: "10" is no duration: write one such as 90s, 10m or 1h30m`}
+			r.Bad = []string{`annotation drover.dev/spread is ignored: "10" is not a duration such as 90s, 10m or 1h30m`}
 		})},
 		"spread beyond bounds": {newCronJob(hourly, annotated(AnnotationSpread, "25h")), plain(func(r *asRead) {
 			r.Bad = []string{"annotation drover.dev/spread is ignored: 25h is out of range: use 1s to 24h"}
@@ -86,7 +86,7 @@ func TestAnnotationsAreReadOrRefusedInWords(t *testing.T) {
 		})},
 		"max-active of nothing": {newCronJob(hourly, annotated(AnnotationConcurrency, "Enqueue", AnnotationMaxActive, "0")), plain(func(r *asRead) {
 			r.Concurrency = Enqueue
-			r.Bad = []string{`annotation drover.dev/max-active is ignored: "0" is no whole number from 1 to 2147483647`}
+			r.Bad = []string{`annotation drover.dev/max-active is ignored: "0" is not an integer from 1 to 2147483647`}
 		})},
 		"a queue for a schedule of seconds": {newCronJob("@every 10s", annotated(AnnotationConcurrency, "Enqueue")), plain(func(r *asRead) {
 			r.Bad = []string{`annotations drover.dev/catch-up and drover.dev/concurrency are ignored: the schedule "@every 10s" is due more than once a minute, and only one Job a minute can be started: use @every 1m or more`}
@@ -96,7 +96,7 @@ func TestAnnotationsAreReadOrRefusedInWords(t *testing.T) {
 			r := Read(FromBatch(tc.cron), time.LoadLocation, time.UTC)
 			got := asRead{Offset: r.Offset(), Concurrency: r.concurrency, MaxActive: r.maxActive, CatchUp: r.catchUp, Limit: r.limit, FutureOnly: r.futureOnly}
 			got.DST = r.dst
-			for _, err := range r.badNotes {
+			for _, err := range r.annotationErrs {
 				got.Bad = append(got.Bad, err.Error())
 			}
 			if diff := cmp.Diff(tc.want, got); diff != "" {

@@ -415,8 +415,8 @@ func (w *world) act(p Plan) Outcomes {
 			break
 		}
 	}
-	for _, del := range p.Tidy {
-		out.Tidy = append(out.Tidy, w.deleteJob(del))
+	for _, del := range p.Prune {
+		out.Prune = append(out.Prune, w.deleteJob(del))
 	}
 	return out
 }

@@ -8,50 +8,50 @@ import (
 	"github.com/dustin/go-humanize/english"
 )
 
-// start decides which due times are started now.
+// start decides which scheduled times are started now.
 func (d *decision) start() {
 	due := d.candidates()
 	if len(due) == 0 {
 		return
 	}
 	if d.now.Before(d.ledger.Until) && !d.isSetBack() {
-		d.because("the clock is behind: everything until %s is done", told(d.ledger.Until))
+		d.because("the clock is behind: everything until %s is done", formatTime(d.ledger.Until))
 		d.wake(d.ledger.Until.Add(d.r.offset))
 		return
 	}
 	if due[0].Equal(d.m.failedDue) && d.o.Now.Before(d.m.retryAt) {
-		d.because("the start for %s did not work: it is tried again at %s", told(due[0]), told(d.m.retryAt))
+		d.because("the start for %s did not work: it is tried again at %s", formatTime(due[0]), formatTime(d.m.retryAt))
 		d.wake(d.m.retryAt)
 		return
 	}
 	if d.r.concurrency != Allow && !due[0].Equal(d.m.failedDue) && d.o.Now.Before(d.m.unsure) {
-		// Nobody knows whether the Job for the due time before runs.
+		// It is unknown whether the Job for the scheduled time before runs.
 		//
 		// Differs: upstream may start a second one under Forbid.
-		d.because("the outcome of the start for %s is not known yet", told(d.m.failedDue))
+		d.because("the outcome of the start for %s is not known yet", formatTime(d.m.failedDue))
 		d.wake(d.m.unsure)
 		return
 	}
-	places := d.places()
-	if places <= 0 {
+	freeSlots := d.freeSlots()
+	if freeSlots <= 0 {
 		d.block(due[0])
 		return
 	}
 	if d.r.concurrency == Replace && !d.replace() {
 		return
 	}
-	n := min(places, len(due), d.o.Options.MaxStarts)
+	n := min(freeSlots, len(due), d.o.Options.MaxStarts)
 	for _, at := range due[:n] {
 		d.plan.Start = append(d.plan.Start, Start{Name: JobName(d.o.CronJob.Name, at), Due: at.In(d.r.zone)})
-		d.because("%s is due", told(at))
+		d.because("%s is due", formatTime(at))
 	}
-	if n < places && n < len(due) {
+	if n < freeSlots && n < len(due) {
 		d.wake(d.o.Now) // for the others
 	}
 }
 
-// places returns how many Jobs the concurrency policy lets start now.
-func (d *decision) places() int {
+// freeSlots returns how many Jobs the concurrency policy lets start now.
+func (d *decision) freeSlots() int {
 	active := len(d.status.Active)
 	switch d.r.concurrency {
 	case Forbid:
@@ -80,7 +80,7 @@ func (d *decision) replace() bool {
 		d.plan.Replace = append(d.plan.Replace, del)
 	}
 	for _, del := range d.plan.Replace {
-		d.tell(ReplacedJob, del.Name)
+		d.emit(ReplacedJob, del.Name)
 	}
 	if n := len(d.plan.Replace); n > 0 {
 		d.because("takes the place of %s", english.Plural(n, "Job", ""))
@@ -88,22 +88,22 @@ func (d *decision) replace() bool {
 	return true
 }
 
-// block notes that active Jobs are in the way of a due time.
+// block notes that active Jobs are in the way of a scheduled time.
 func (d *decision) block(due time.Time) {
 	name := "a Job"
 	if len(d.status.Active) > 0 {
 		name = d.status.Active[0].Name
 	}
-	d.because("%s is due, and %s is still active", told(due), name)
+	d.because("%s is due, and %s is still active", formatTime(due), name)
 	if d.r.queues() {
 		if d.r.concurrency == Forbid && d.ledger.Until.After(d.booked) {
-			d.tell(AlreadyActive)
+			d.emit(AlreadyActive)
 		}
 		return
 	}
 	entry := d.ledger.find(due)
 	if entry == nil || !entry.blocked() {
-		d.tell(AlreadyActive)
+		d.emit(AlreadyActive)
 	}
 	outcome := Waiting
 	if d.r.catchUp == CatchUpNone {
@@ -115,7 +115,7 @@ func (d *decision) block(due time.Time) {
 // blocked reports whether it is noted that active Jobs are in the way.
 func (t *Tick) blocked() bool { return t.Outcome == Waiting && t.Detail != "" }
 
-// candidates returns the due times that may be started, in order; of a long queue a little more than one plan can start.
+// candidates returns the scheduled times that may be started, in order; of a long queue a little more than one plan can start.
 func (d *decision) candidates() []time.Time {
 	switch {
 	case d.r.queues():
@@ -134,14 +134,14 @@ func (d *decision) candidates() []time.Time {
 	return nil
 }
 
-// latest returns the most recent due time if it may be started, else the zero time.
+// latest returns the most recent scheduled time if it may be started, else the zero time.
 func (d *decision) latest() time.Time {
 	s := d.r.schedule
 	run := d.passed()
 	due := run.Last
 	if run.Count == 0 {
 		if d.anchor().After(d.now) {
-			d.because("the last start, or the creation, lies in the future: %s", told(d.anchor()))
+			d.because("the last start, or the creation, lies in the future: %s", formatTime(d.anchor()))
 		}
 		return time.Time{}
 	}
@@ -157,24 +157,24 @@ func (d *decision) latest() time.Time {
 		}
 		return time.Time{}
 	case d.isPast(due):
-		d.because("%s was due before the schedule was edited or resumed", told(due))
+		d.because("%s was due before the schedule was edited or resumed", formatTime(due))
 		return time.Time{}
 	case d.r.catchUp == CatchUpNone && !d.onTime(due, entry):
-		d.because("%s was missed, and is not caught up", told(due))
+		d.because("%s was missed, and is not caught up", formatTime(due))
 		return time.Time{}
 	}
 	if isNew && d.manyMissed(run.Count) {
-		d.tell(TooManyMissedTimes)
+		d.emit(TooManyMissedTimes)
 	}
 	if d.tooLate(due) {
-		d.because("%s is too late by now", told(due))
+		d.because("%s is too late by now", formatTime(due))
 		d.miss(due, entry, isNew)
 		return time.Time{}
 	}
 	return due
 }
 
-// sharesMinute reports whether the due time lies in the minute of the last start, so that its Job's name is taken.
+// sharesMinute reports whether the scheduled time lies in the minute of the last start, so that its Job's name is taken.
 //
 // Differs: upstream tries to create the Job again, and with luck moves lastScheduleTime on.
 func (d *decision) sharesMinute(due time.Time) bool {
@@ -182,7 +182,7 @@ func (d *decision) sharesMinute(due time.Time) bool {
 	return !last.IsZero() && minute(due) == minute(last)
 }
 
-// onTime reports whether the due time was watched when it came, and nothing but our own trouble has kept it from being started.
+// onTime reports whether the controller was running at the scheduled time, and only a failed request has delayed the start.
 func (d *decision) onTime(due time.Time, entry *Tick) bool {
 	if entry == nil {
 		return false
@@ -197,7 +197,7 @@ func (d *decision) onTime(due time.Time, entry *Tick) bool {
 	}
 }
 
-// manyMissed reports whether so many due times have passed, within startingDeadlineSeconds, that it is worth a warning.
+// manyMissed reports whether so many scheduled times have passed, within startingDeadlineSeconds, that it is worth a warning.
 //
 // Differs: upstream estimates their number from the first two, which is wrong for irregular schedules.
 func (d *decision) manyMissed(count int) bool {
@@ -207,14 +207,14 @@ func (d *decision) manyMissed(count int) bool {
 	return count > manyMissed
 }
 
-// tooLate reports whether startingDeadlineSeconds is over for the due time. Lateness counts in whole seconds.
+// tooLate reports whether startingDeadlineSeconds is over for the scheduled time. Lateness counts in whole seconds.
 //
 // Differs: upstream compares fractions, so that with a deadline of 0 nothing is ever started.
 func (d *decision) tooLate(due time.Time) bool {
 	return due.Before(d.deadline())
 }
 
-// deadline returns the instant before which due times are too late; the zero time when there is no such limit.
+// deadline returns the instant before which scheduled times are too late; the zero time when there is no such limit.
 func (d *decision) deadline() time.Time {
 	limit := d.o.CronJob.Spec.StartingDeadline
 	if limit == nil {
@@ -223,16 +223,16 @@ func (d *decision) deadline() time.Time {
 	return d.now.Truncate(time.Second).Add(-*limit)
 }
 
-// miss gives up a due time whose deadline is over, and says so once.
+// miss gives up a scheduled time whose deadline is over, and says so once.
 //
-// Differs: upstream has the event, and its search never finds a due time that would cause it.
+// Differs: upstream has the event, and its search never finds a scheduled time that would cause it.
 func (d *decision) miss(due time.Time, entry *Tick, isNew bool) {
 	outcome := MissedDeadline
 	switch {
 	case entry == nil:
 		return // due before the schedule was edited
 	case entry.blocked():
-		entry.Outcome = SkippedActive // AlreadyActive has told it
+		entry.Outcome = SkippedActive // AlreadyActive has reported it
 		return
 	case entry.Outcome == MissedAway:
 		outcome = MissedAway
@@ -242,11 +242,11 @@ func (d *decision) miss(due time.Time, entry *Tick, isNew bool) {
 	case entry.Outcome != Waiting && entry.Outcome != FailedStart:
 		return
 	}
-	d.tell(MissSchedule, due.UTC().Format(time.RFC1123Z))
+	d.emit(MissSchedule, due.UTC().Format(time.RFC1123Z))
 	d.ledger.set(d.r.schedule, Tick{Due: due, Outcome: outcome, Detail: entry.Detail})
 }
 
-// queue returns the due times that wait to be started, in order: at most one more than one plan can start.
+// queue returns the scheduled times that wait to be started, in order: at most one more than one plan can start.
 func (d *decision) queue() []time.Time {
 	var due []time.Time
 	enough := d.o.Options.MaxStarts + 1
@@ -272,7 +272,7 @@ func (d *decision) waits(t *Tick) bool {
 	return t.Outcome == Waiting || t.Outcome == FailedStart && t.Due.After(d.status.LastSchedule) && t.Due.After(d.ledger.Origin)
 }
 
-// boundQueue gives up what has waited for too long, and the oldest of what is too much.
+// boundQueue drops the waiting runs that are past their deadline, and the oldest beyond the catch-up limit.
 func (d *decision) boundQueue() {
 	l, s := &d.ledger, d.r.schedule
 	deadline := d.deadline()
@@ -286,8 +286,8 @@ func (d *decision) boundQueue() {
 		missed = l.Ticks[i].Through
 	}
 	if !missed.IsZero() {
-		d.because("%s and what waited before it is too late by now", told(missed))
-		d.tell(MissSchedule, missed.UTC().Format(time.RFC1123Z))
+		d.because("%s and what waited before it is too late by now", formatTime(missed))
+		d.emit(MissSchedule, missed.UTC().Format(time.RFC1123Z))
 	}
 
 	excess := -d.r.limit
@@ -311,8 +311,7 @@ func (d *decision) boundQueue() {
 	}
 }
 
-// isSetBack reports whether somebody has taken back what the status says of a start in the future, which is how people mend what a clock
-// that was wrong has left behind.
+// isSetBack reports whether a user has reset a lastScheduleTime that a wrong clock left in the future.
 func (d *decision) isSetBack() bool {
 	last := d.ledger.lastStart()
 	return last.After(d.now) && d.status.LastSchedule.Before(last)

@@ -218,7 +218,7 @@ func (w *world) sleep(d time.Duration) {
 	}
 }
 
-// trigger starts a Job by hand, as a command does.
+// trigger starts a Job manually, as a command does.
 func (w *world) trigger(respect bool) {
 	p, err := Trigger(w.observe(), respect)
 	if err != nil {

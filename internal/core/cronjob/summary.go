@@ -33,7 +33,7 @@ func summarize(o Observed, status Status, l *Ledger) Summary {
 		if pruned && t.Result == Failed {
 			s.LastFailure = later(s.LastFailure, t.Due.Add(r.offset+t.Late+t.Took).Truncate(time.Second))
 		}
-		if next.IsZero() && (t.Outcome == Waiting || t.Outcome == untold && t.Through.Equal(l.Until) || l.retried(t, r) > 0) {
+		if next.IsZero() && (t.Outcome == Waiting || t.Outcome == causeUnknown && t.Through.Equal(l.Until) || l.retried(t, r) > 0) {
 			next = t.Through
 			if r.queues() {
 				next = t.Due

@@ -7,20 +7,17 @@ import (
 	"fmt"
 )
 
-// ErrBlocked says that a Job may not be started by hand now, because Jobs are active and the concurrency policy does not let
-// another start beside them.
+// ErrBlocked means that active Jobs and the concurrency policy prevent a manual start.
 var ErrBlocked = errors.New("the concurrency policy lets no other Job start now")
 
 // ErrDeleting says that a CronJob is being deleted and starts nothing any more.
 var ErrDeleting = errors.New("the CronJob is being deleted")
 
-// Trigger returns the plan to start a Job by hand now: deletions in Replace, and one creation. It needs no memory, so that a
-// command can carry it out beside the controller. A CronJob that is suspended can be triggered, and its due times are not
-// concerned.
+// Trigger returns the plan for a manual start: one creation, and any deletions under Replace. It needs no Memory, so a
+// command can carry it out. It works on a suspended CronJob and does not affect the schedule.
 //
-// With respect, the concurrency policy holds for the Job as if it were due now, and later for due times as long as it runs:
-// while others are active Forbid and a full Enqueue refuse it with ErrBlocked, and Replace deletes them. Without, it is what
-// "kubectl create job --from" makes, which concurrency policies do not regard. History limits count it in both cases.
+// With respect, the Job is treated like a scheduled run: Forbid and a full Enqueue return ErrBlocked, and Replace deletes
+// the active Jobs. Otherwise concurrency policies ignore it. History limits always count it.
 func Trigger(o Observed, respect bool) (Plan, error) {
 	c := o.CronJob
 	if c.Deleting {
@@ -32,7 +29,7 @@ func Trigger(o Observed, respect bool) (Plan, error) {
 	if !respect {
 		return d.plan, nil
 	}
-	if active := len(d.status.Active); d.places() <= 0 {
+	if active := len(d.status.Active); d.freeSlots() <= 0 {
 		return Plan{}, fmt.Errorf("triggering %s/%s: %w: %s is active and the policy is %s", c.Namespace, c.Name, ErrBlocked,
 			countedJobs(active, d.status.Active[0].Name), d.r.concurrency)
 	}

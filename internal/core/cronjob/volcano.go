@@ -16,9 +16,9 @@ import (
 	"github.com/drover-dev/drover/internal/core/schedule"
 )
 
-// This file is all that this package knows of CronJobs of Volcano, but for the words of their events.
+// This file is all that this package knows of Volcano CronJobs, but for the words of their events.
 
-// FromVolcano returns what this package looks at of a CronJob of Volcano. It shares memory with it.
+// FromVolcano converts a Volcano CronJob. The result shares memory with it.
 func FromVolcano(c *batch.CronJob) *CronJob {
 	out := &CronJob{
 		Namespace: c.Namespace, Name: c.Name, UID: c.UID, Generation: c.Generation, Volcano: true,
@@ -47,7 +47,7 @@ func FromVolcano(c *batch.CronJob) *CronJob {
 	return out
 }
 
-// ChildFromVolcano returns what this package looks at of a Job of Volcano. An aborted one can be resumed and counts as active.
+// ChildFromVolcano converts a Volcano Job. An Aborted one can be resumed, and counts as active.
 func ChildFromVolcano(j *batch.Job) Child {
 	c := Child{
 		Name: j.Name, ResourceVersion: j.ResourceVersion, UID: j.UID, Created: j.CreationTimestamp.Time,
@@ -71,7 +71,7 @@ func ChildFromVolcano(j *batch.Job) Child {
 	return c
 }
 
-// VolcanoJobFor returns the Job of Volcano that a start asks for. It shares memory with the CronJob's template and must not be changed.
+// VolcanoJobFor returns the Volcano Job that a start asks for. It shares memory with the CronJob's template and must not be changed.
 func VolcanoJobFor(c *batch.CronJob, s Start) *batch.Job {
 	template := &c.Spec.JobTemplate
 	annotations := maps.Clone(template.Annotations)
@@ -113,7 +113,7 @@ func (s Status) ToVolcano() batch.CronJobStatus {
 // maxName leaves room for the minutes in the names of Jobs.
 const maxName = 52
 
-// ValidateVolcano returns everything that is wrong with a CronJob of Volcano; nil: nothing. zones finds the time zones that it names.
+// ValidateVolcano returns everything that is wrong with a Volcano CronJob; nil: nothing. zones finds the time zones that it names.
 //
 // Source: Volcano's webhook for CronJobs.
 func ValidateVolcano(c *batch.CronJob, zones schedule.Zones) []string {

@@ -210,7 +210,7 @@ func TestOnlyJobsThatVolcanoPrunesArePrunedByDefault(t *testing.T) {
 				o.Children = append(o.Children, ChildFromVolcano(j))
 			}
 			var got []string
-			for _, d := range Decide(o).Tidy {
+			for _, d := range Decide(o).Prune {
 				got = append(got, d.Name)
 			}
 			if diff := cmp.Diff(tc.want, got); diff != "" {

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Run sums up the due times of a window.
+// Run sums up the scheduled times of a window.
 type Run struct {
 	Count       int
 	First, Last time.Time // zero when Count is 0
@@ -21,10 +21,10 @@ func (r *Run) add(n int, first, last time.Time) {
 	r.Last = last
 }
 
-// Between sums up the due times after after, until until inclusive: the links of the chain Next(after), Next of that, and so
-// on. Its last link is thus the most recent due time at or before until. Times are in after's zone.
+// Between sums up the scheduled times after after, until until inclusive: the links of the chain Next(after), Next of that, and so
+// on. Its last link is thus the most recent scheduled time at or before until. Times are in after's zone.
 //
-// Whole stretches between changes of the clocks are counted by the calendar, so that years cost microseconds to a few
+// Whole stretches between DST changes are counted by the calendar, so that years cost microseconds to a few
 // milliseconds, whatever the schedule.
 func (s *Schedule) Between(after, until time.Time) Run {
 	switch {
@@ -55,7 +55,7 @@ func (s *Schedule) Between(after, until time.Time) Run {
 	return r
 }
 
-// calm returns the part of a stretch in which a walk from one due time to the next meets no hand setting that a change of the
+// calm returns the part of a stretch in which a walk from one scheduled time to the next meets no hand setting that a change of the
 // clocks disturbs, so that the walk finds what the calendar says. It may be empty.
 func (s *Schedule) calm(st stretch, zone *time.Location) (from, to int64) {
 	if st.offset%minuteSeconds != 0 {
@@ -81,7 +81,7 @@ func (s *Schedule) calm(st stretch, zone *time.Location) (from, to int64) {
 	return from, to
 }
 
-// calmNext returns what a walk from t comes to, if it is certain not to meet a change of the clocks: not within the month whose
+// calmNext returns what a walk from t comes to, if it is certain not to meet a DST change: not within the month whose
 // first day the walk may cut to, nor for a day after the result. It is worth a try: far cheaper than the walk, and mostly right.
 func (s *Schedule) calmNext(t time.Time, zone *time.Location) (next time.Time, ok bool) {
 	const month, day = 33 * daySeconds, 25 * hourSeconds
@@ -126,7 +126,7 @@ func (s *Schedule) sumOfEvery(after, until time.Time) Run {
 	return Run{Count: int(n) + 1, First: first, Last: first.Add(n * s.every)}
 }
 
-// Tail returns the last n due times, or all if there are fewer, after after until until inclusive, in order and in after's
+// Tail returns the last n scheduled times, or all if there are fewer, after after until until inclusive, in order and in after's
 // zone.
 func (s *Schedule) Tail(after, until time.Time, n int) []time.Time {
 	total := s.Between(after, until).Count

@@ -8,7 +8,7 @@ import (
 )
 
 // civil is a local time as if there were no zones: the seconds from 1970-01-01 00:00 to what the clock shows. Where the clocks
-// do not change, it is Unix time plus a constant, and due times can be found and counted a month at a time.
+// do not change, it is Unix time plus a constant, and scheduled times can be found and counted a month at a time.
 type civil int64
 
 const (

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// FuzzNextAgainstUpstream looks for an expression, a zone and an instant for which the next due times differ from robfig/cron's.
+// FuzzNextAgainstUpstream looks for an expression, a zone and an instant for which the next scheduled times differ from robfig/cron's.
 func FuzzNextAgainstUpstream(f *testing.F) {
 	f.Add("30 1 * * *", "America/New_York", int64(1730548800), int64(0))
 	f.Add("15 2 * * *", "Australia/Lord_Howe", int64(1712400000), int64(1))

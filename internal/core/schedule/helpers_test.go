@@ -140,7 +140,7 @@ func randomExpr(r *rand.Rand) string {
 		randomField(r, bounds{0, 6, dayNames[:]}),
 	}
 	if r.IntN(2) == 0 {
-		fields[3] = "*" // otherwise most schedules are far too sparse to meet a change of the clocks
+		fields[3] = "*" // otherwise most schedules are far too sparse to meet a DST change
 	}
 	if r.IntN(2) == 0 {
 		fields[0] = strconv.Itoa(r.IntN(60))
@@ -150,7 +150,7 @@ func randomExpr(r *rand.Rand) string {
 }
 
 // randomInstant makes up an instant from 1970 to 2060, one in ten from 1850 on; half of them lie within some days before or one
-// after a change of the clocks.
+// after a DST change.
 func randomInstant(r *rand.Rand, z *time.Location) time.Time {
 	sec := r.Int64N(90 * 365 * 86400)
 	if r.IntN(10) == 0 {

@@ -20,10 +20,10 @@ const (
 	TrapHerd        Trap = "herd"          // due at the full hour, like most of the world
 	TrapUnevenStep  Trap = "uneven-step"   // a step that does not divide its field
 	TrapShortMonths Trap = "short-months"  // a day that not every month has
-	TrapGap         Trap = "clock-gap"     // local times that a change of the clocks removes
-	TrapRepeat      Trap = "clock-repeat"  // local times that a change of the clocks repeats
-	TrapLost        Trap = "clock-lost"    // times that exist, and are lost near a change of the clocks
-	TrapAstray      Trap = "clock-astray"  // runs at times that the schedule does not name, near a change of the clocks
+	TrapGap         Trap = "clock-gap"     // local times that a DST change removes
+	TrapRepeat      Trap = "clock-repeat"  // local times that a DST change repeats
+	TrapLost        Trap = "clock-lost"    // times that exist, and are lost near a DST change
+	TrapAstray      Trap = "clock-astray"  // runs at times that the schedule does not name, near a DST change
 	TrapSubMinute   Trap = "sub-minute"    // more often than once a minute
 	TrapElapsed     Trap = "elapsed-time"  // "@every" follows the last run, not the clock
 	TrapIgnored     Trap = "ignored-text"  // part of the expression has no effect
@@ -36,7 +36,7 @@ type Warning struct {
 	Text string // one or two sentences: what happens, and what to write instead where that can be said
 }
 
-// Lint returns the traps that the schedule holds; those that lie in changes of the clocks from from on until until, in its own
+// Lint returns the traps that the schedule holds; those that lie in DST changes from from on until until, in its own
 // zone or, without one, in from's. The order is fixed: grammar first, then by date.
 func (s *Schedule) Lint(from, until time.Time) []Warning {
 	var l lint
@@ -172,7 +172,7 @@ func (l *lint) herd(s *Schedule) {
 	l.warn(TrapHerd, "Due at %s, when most schedules of the world are. Another minute, or the annotation drover.dev/spread, keeps this out of the crowd.", when)
 }
 
-// clocks goes through the changes of the clocks.
+// clocks goes through the DST changes.
 func (l *lint) clocks(s *Schedule, from, until time.Time) {
 	if s.everyHour() && s.everyDay() {
 		return
@@ -187,14 +187,14 @@ func (l *lint) clocks(s *Schedule, from, until time.Time) {
 	}
 }
 
-// change says what one change of the clocks does to the schedule.
+// change says what one DST change does to the schedule.
 func (l *lint) change(s *Schedule, st stretch, zone *time.Location) {
 	const shortly, soon = 26 * time.Hour, 50 * time.Hour
 	change := time.Unix(st.from, 0).In(zone)
 	before, after := civil(st.from+st.before), civil(st.from+st.offset)
 	on := fmt.Sprintf("On %s the clocks of %s go from %s to %s", change.Add(-1).Format(time.DateOnly), zone, before.hhmm(), after.hhmm())
 
-	start := change.Add(-shortly) // or the due time before, from which the search goes on
+	start := change.Add(-shortly) // or the scheduled time before, from which the search goes on
 	if r := s.Between(change.Add(-40*24*time.Hour), start); r.Count > 0 {
 		start = r.Last
 	}
@@ -242,7 +242,7 @@ func (l *lint) change(s *Schedule, st stretch, zone *time.Location) {
 	}
 }
 
-// chain returns the due times after after until until, at most some thousand of them.
+// chain returns the scheduled times after after until until, at most some thousand of them.
 func (s *Schedule) chain(after, until time.Time) []time.Time {
 	var due []time.Time
 	for t := s.Next(after); !t.IsZero() && !t.After(until) && len(due) < 6000; t = s.Next(t) {

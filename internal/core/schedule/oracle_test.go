@@ -10,14 +10,14 @@ import (
 )
 
 // oracle says, minute by minute of real time and knowing nothing of calendars but what package time tells, when a schedule is
-// due under a mode in which due times are a set; and under Upstream, when the clock shows a wanted time. It holds for zones
+// due under a mode in which scheduled times are a set; and under Upstream, when the clock shows a wanted time. It holds for zones
 // whose clocks differ from UTC by whole minutes.
 type oracle struct {
 	s    *Schedule
 	zone *time.Location
 }
 
-// between returns the due times after after until until inclusive.
+// between returns the scheduled times after after until until inclusive.
 func (o oracle) between(after, until time.Time) []time.Time {
 	var due []time.Time
 	// What the clock has shown before it was turned back: up to here, local times are repeats.
@@ -73,7 +73,7 @@ func TestDueTimesAreThoseOfAClockWatchedMinuteByMinute(t *testing.T) {
 		}
 		until := after.Add(time.Duration(r.Int64N(6*86400)) * time.Second)
 		s := mustParse(t, randomExpr(r)).In(z).WithDST(DST(1 + r.IntN(3)))
-		if r.IntN(4) == 0 { // no change of the clocks nearby: the built-in controller agrees with everybody
+		if r.IntN(4) == 0 { // no DST change nearby: the built-in controller agrees with everybody
 			if changesNear(z, after.AddDate(0, 0, -32), until) {
 				continue
 			}

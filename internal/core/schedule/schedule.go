@@ -23,10 +23,10 @@ type Schedule struct {
 	dst      DST
 }
 
-// DST says what becomes of local times that a change of the clocks removes or repeats.
+// DST says what becomes of local times that a DST change removes or repeats.
 type DST uint8
 
-// The rules for changes of the clocks. Schedules that want every hour of the day follow elapsed time under all of them, and
+// The rules for DST changes. Schedules that want every hour of the day follow elapsed time under all of them, and
 // "@every" knows no clock at all.
 const (
 	// Upstream is what the built-in controller does: removed times are skipped, repeated ones mostly fire twice.
@@ -80,7 +80,7 @@ func (s *Schedule) In(zone *time.Location) *Schedule {
 	return &c
 }
 
-// WithDST returns the same schedule under another rule for changes of the clocks.
+// WithDST returns the same schedule under another rule for DST changes.
 func (s *Schedule) WithDST(d DST) *Schedule {
 	c := *s
 	c.dst = d
@@ -105,10 +105,10 @@ func (s *Schedule) Zone() *time.Location { return s.zone }
 // Every returns the period of an "@every" schedule, in whole seconds, and 0 for every other.
 func (s *Schedule) Every() time.Duration { return s.every }
 
-// Next returns the first due time strictly after t, in t's zone. It is the zero time when the five calendar years after t's
+// Next returns the first scheduled time strictly after t, in t's zone. It is the zero time when the five calendar years after t's
 // have none.
 //
-// It does not allocate. Source: robfig/cron v3.0.1, unless the schedule has another rule for changes of the clocks.
+// It does not allocate. Source: robfig/cron v3.0.1, unless the schedule has another rule for DST changes.
 func (s *Schedule) Next(t time.Time) time.Time {
 	if s.every > 0 {
 		return t.Add(s.every - time.Duration(t.Nanosecond()))
@@ -151,7 +151,7 @@ func (s *Schedule) possible() bool {
 }
 
 // continuous reports whether the schedule wants every hour of every day, so that it never looks further than the minute hand
-// and no change of the clocks concerns it.
+// and no DST change concerns it.
 func (s *Schedule) continuous() bool {
 	return s.everyHour() && s.month == fullMonths && s.everyDay()
 }

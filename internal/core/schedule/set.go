@@ -70,7 +70,7 @@ func (s *Schedule) makesUpAt(st stretch) bool {
 // setYears is for how many calendar years a set is searched: the longest gap is that of 29 February around 2100.
 const setYears = 8
 
-// nextInSet is Next under the modes in which due times are a set.
+// nextInSet is Next under the modes in which scheduled times are a set.
 func (s *Schedule) nextInSet(t time.Time, zone *time.Location) time.Time {
 	limit := date{t.In(zone).Year() + setYears + 1, 1, 1}.midnight()
 	for u := t.Unix() + 1; ; {
@@ -88,7 +88,7 @@ func (s *Schedule) nextInSet(t time.Time, zone *time.Location) time.Time {
 	}
 }
 
-// sumOfSet is Between under the modes in which due times are a set.
+// sumOfSet is Between under the modes in which scheduled times are a set.
 func (s *Schedule) sumOfSet(after, until time.Time) Run {
 	zone := s.zoneOf(after)
 	var r Run
@@ -98,7 +98,7 @@ func (s *Schedule) sumOfSet(after, until time.Time) Run {
 		lo, hi := max(u, s.opens(st)), min(st.to, stop)
 		if u == st.from && s.makesUpAt(st) {
 			r.add(1, at(u, after), at(u, after))
-			lo = max(lo, u+1) // it may be due by itself too, which is the same due time
+			lo = max(lo, u+1) // it may be due by itself too, which is the same scheduled time
 		}
 		if c := s.first(st.local(lo), st.local(hi)); c != none {
 			last := s.last(c, st.local(hi))

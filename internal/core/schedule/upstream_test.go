@@ -36,7 +36,7 @@ func TestNextIsUpstreamsNextInEveryZone(t *testing.T) {
 	}
 }
 
-// compareNext follows both chains of due times for some links.
+// compareNext follows both chains of scheduled times for some links.
 func compareNext(t *testing.T, expr string, z *time.Location, from time.Time, named bool) {
 	t.Helper()
 	from = from.In(z)

@@ -7,12 +7,12 @@ import (
 	"time"
 )
 
-// walk is a search for the next due time as the built-in controller does it: it moves a local clock forward, coarse hand first,
+// walk is a search for the next scheduled time as the built-in controller does it: it moves a local clock forward, coarse hand first,
 // and starts over whenever a hand passes its end. From the first time that a hand has to move, all finer ones have been set
 // back once, and only once; that, and where a clock ends up when its hands are set to a time that does not exist, is why the
-// result near a change of the clocks depends on the start.
+// result near a DST change depends on the start.
 //
-// Between two changes of the clocks the steps of a hand are all alike and are taken in one stride.
+// Between two DST changes the steps of a hand are all alike and are taken in one stride.
 //
 // Source: robfig/cron v3.0.1, the behaviour of SpecSchedule.Next.
 type walk struct {
@@ -21,11 +21,11 @@ type walk struct {
 	t    time.Time // always in zone
 	set  bool      // the finer hands have been set back
 
-	from, to time.Time // the stretch around t without a change of the clocks; to is zero where it does not end
+	from, to time.Time // the stretch around t without a DST change; to is zero where it does not end
 	known    bool
 }
 
-// run returns the first due time after w.t, or the zero time.
+// run returns the first scheduled time after w.t, or the zero time.
 func (w *walk) run() time.Time {
 	w.t = w.t.Add(time.Second - time.Duration(w.t.Nanosecond()))
 	lastYear := w.t.Year() + searchYears
@@ -152,7 +152,7 @@ func handToGo(wanted uint64, v, end int) int {
 	return end - v
 }
 
-// safeDays is how far from a change of the clocks a midnight certainly comes once only, so that setting the hands to it leads to
+// safeDays is how far from a DST change a midnight certainly comes once only, so that setting the hands to it leads to
 // the same instant as waiting for it. No zone has ever been turned back by more than a day.
 const safeDays = 25 * time.Hour
 

@@ -125,7 +125,7 @@ func TestTrapsAreFound(t *testing.T) {
 	}
 }
 
-// What lint says of changes of the clocks must be what then happens, wherever and whatever the schedule.
+// What lint says of DST changes must be what then happens, wherever and whatever the schedule.
 func TestLintForetellsWhatTheClocksDo(t *testing.T) {
 	r, zones := seeded(t), allZones(t)
 	for range rounds(t, 400) {

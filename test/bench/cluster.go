@@ -47,6 +47,9 @@ type cluster struct {
 	serverProcess, controllerProcess *process
 	pprofAddress                     string
 	profiles                         errgroup.Group
+
+	loadStart                time.Time
+	controllerCPU, serverCPU float64 // milliseconds at loadStart
 }
 
 func (c *cluster) kubeconfig() string { return filepath.Join(c.dir, "data", "kubeconfig") }
@@ -160,7 +163,7 @@ func (c *cluster) await(ctx context.Context, what string, done func() bool) erro
 	return nil
 }
 
-// startProfiles starts the CPU profiles if -profile is set. Scenarios call it when their load begins.
+// startProfiles starts the CPU profiles if -profile is set.
 func (c *cluster) startProfiles(ctx context.Context) {
 	if c.profileDir == "" || c.side != drover {
 		return

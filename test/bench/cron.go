@@ -29,6 +29,7 @@ func (c *cluster) manyCronJobs(ctx context.Context) ([]metric, error) {
 		c.missedRuns(jobs),
 		{"Unrelated Job: create to pod, max (s)", quantile(c.seen.delays(submitted, podCreated, unrelated...), 1), atMost(1)},
 		{"Scheduled time to pod, p99 (s)", quantile(c.seen.delays(submitted, podCreated, jobs...), 0.99), ratioAtMost(0.5)},
+		{"API server CPU per run, until the last pod (ms)", c.costOfLoad().serverMillis / float64(len(jobs)), nil},
 	}, err
 }
 
@@ -61,7 +62,7 @@ func (c *cluster) runCronJobs(ctx context.Context, n int, spec batchv1.JobSpec, 
 		return nil, nil, errors.New("the CronJobs were not created before their first scheduled time; use an idle machine")
 	}
 	sleep(ctx, time.Until(at))
-	c.startProfiles(ctx)
+	c.beginLoad(ctx)
 	for range c.minutes {
 		for _, name := range cronJobs {
 			job := scheduledJob(name, at)

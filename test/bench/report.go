@@ -65,6 +65,9 @@ func tableRows(workload string, results map[string][][]metric) string {
 		}
 		ours, theirs := median(drover), median(upstream)
 		ratio, shown := ours/theirs, ""
+		if math.IsInf(theirs, 0) {
+			ratio = math.NaN() // a timeout gives no ratio
+		}
 		if ratio > 0 && !math.IsInf(ratio, 0) {
 			shown = formatValue(ratio)
 		}

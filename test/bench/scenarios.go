@@ -46,9 +46,9 @@ func scenarioNames() string {
 
 func (c *cluster) manyJobs(ctx context.Context) ([]metric, error) {
 	jobs := numbered("job", c.jobs)
-	c.startProfiles(ctx)
-	used, err := c.runJobs(ctx, loadNamespace, jobSpec(c.podRuntime), jobs...)
-	n := float64(c.jobs)
+	c.beginLoad(ctx)
+	err := c.runJobs(ctx, loadNamespace, jobSpec(c.podRuntime), jobs...)
+	used, n := c.costOfLoad(), float64(c.jobs)
 	return []metric{
 		{"Pod created to Job status, p99 (s)", quantile(c.seen.delays(podCreated, statusStarted, jobs...), 0.99), atMost(1)},
 		{"Pod ready to Job status, p99 (s)", quantile(c.seen.delays(podReady, statusReady, jobs...), 0.99), nil},
@@ -64,9 +64,9 @@ func (c *cluster) indexedJob(ctx context.Context) ([]metric, error) {
 	spec := jobSpec(0)
 	spec.CompletionMode, spec.Completions = new(batchv1.IndexedCompletion), new(int32(c.indexedPods))
 	spec.Parallelism = new(int32(min(c.indexedPods, 2000)))
-	c.startProfiles(ctx)
-	used, err := c.runJobs(ctx, loadNamespace, spec, "indexed")
-	n := float64(c.indexedPods)
+	c.beginLoad(ctx)
+	err := c.runJobs(ctx, loadNamespace, spec, "indexed")
+	used, n := c.costOfLoad(), float64(c.indexedPods)
 	return []metric{
 		{"Pods per second", n / used.seconds, nil},
 		{"Controller CPU per pod (ms)", used.controllerMillis / n, nil},
@@ -75,7 +75,7 @@ func (c *cluster) indexedJob(ctx context.Context) ([]metric, error) {
 }
 
 func (c *cluster) idleJob(ctx context.Context) (_ []metric, err error) {
-	c.startProfiles(ctx)
+	c.beginLoad(ctx)
 	seconds := make([]float64, c.idleJobs)
 	for i := range seconds {
 		if seconds[i], err = c.runOneJob(ctx); err != nil {
@@ -88,7 +88,7 @@ func (c *cluster) idleJob(ctx context.Context) (_ []metric, err error) {
 // restart measures from the start of the process to the pod of a Job that was submitted while it was down.
 func (c *cluster) restart(ctx context.Context) ([]metric, error) {
 	if jobs := numbered("finished", c.finishedJobs); !c.seen.reached(statusComplete, jobs...)() {
-		if _, err := c.runJobs(ctx, loadNamespace, jobSpec(0), jobs...); err != nil {
+		if err := c.runJobs(ctx, loadNamespace, jobSpec(0), jobs...); err != nil {
 			return nil, err
 		}
 		sleep(ctx, 2*time.Second) // for the last finalizers
@@ -101,7 +101,7 @@ func (c *cluster) restart(ctx context.Context) ([]metric, error) {
 	if err := c.startController(); err != nil {
 		return nil, err
 	}
-	c.startProfiles(ctx)
+	c.beginLoad(ctx)
 	err := c.await(ctx, "the new Job", c.seen.reached(statusComplete, job))
 	return []metric{{"Time to the first new pod (s)", c.seen.delays(submitted, podCreated, job)[0], ratioAtMost(1)}, c.peakMemory(nil)}, err
 }
@@ -113,20 +113,29 @@ func (c *cluster) peakMemory(t *target) metric {
 // cost is the wall time and CPU time of a workload.
 type cost struct{ seconds, controllerMillis, serverMillis float64 }
 
+// beginLoad starts the profiles and the period that costOfLoad covers.
+func (c *cluster) beginLoad(ctx context.Context) {
+	c.startProfiles(ctx)
+	c.loadStart, c.controllerCPU, c.serverCPU = time.Now(), c.controllerProcess.cpuMillis(), c.serverProcess.cpuMillis()
+}
+
+func (c *cluster) costOfLoad() cost {
+	return cost{time.Since(c.loadStart).Seconds(), c.controllerProcess.cpuMillis() - c.controllerCPU, c.serverProcess.cpuMillis() - c.serverCPU}
+}
+
+func (p *process) cpuMillis() float64 { return float64(usage.CPU(p.cmd.Process.Pid).Milliseconds()) }
+
 // runJobs creates Jobs and waits until they are complete.
-func (c *cluster) runJobs(ctx context.Context, namespace string, spec batchv1.JobSpec, names ...string) (cost, error) {
-	cpu := func(p *process) float64 { return float64(usage.CPU(p.cmd.Process.Pid).Milliseconds()) }
-	begin, controller, server := time.Now(), cpu(c.controllerProcess), cpu(c.serverProcess)
+func (c *cluster) runJobs(ctx context.Context, namespace string, spec batchv1.JobSpec, names ...string) error {
 	if err := c.createJobs(ctx, namespace, spec, names...); err != nil {
-		return cost{}, err
+		return err
 	}
-	err := c.await(ctx, "Jobs to complete", c.seen.reached(statusComplete, names...))
-	return cost{time.Since(begin).Seconds(), cpu(c.controllerProcess) - controller, cpu(c.serverProcess) - server}, err
+	return c.await(ctx, "Jobs to complete", c.seen.reached(statusComplete, names...))
 }
 
 func (c *cluster) runOneJob(ctx context.Context) (seconds float64, err error) {
 	job := uniqueName()
-	_, err = c.runJobs(ctx, otherNamespace, jobSpec(0), job)
+	err = c.runJobs(ctx, otherNamespace, jobSpec(0), job)
 	return c.seen.delays(submitted, statusComplete, job)[0], err
 }
 

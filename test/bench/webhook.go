@@ -46,7 +46,7 @@ func (c *cluster) probeBehindWebhook(ctx context.Context, resource string, creat
 		return nil, err
 	}
 	defer stop()
-	c.startProfiles(ctx)
+	c.beginLoad(ctx)
 	if err := forEach(numbered("stuck", c.stuck), create); err != nil {
 		return nil, err
 	}

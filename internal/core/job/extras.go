@@ -33,6 +33,7 @@ const (
 var known = []string{
 	BackoffAnnotation, StartTimeoutAnnotation, RetainFailedLogsAnnotation, RetryOfAnnotation, RerunOfAnnotation, respectConcurrency,
 	ItemsAnnotation,
+	"drover.dev/notify", "drover.dev/notify-after", // validated by the notifier
 }
 
 // respectConcurrency is what "drover trigger --respect-concurrency" leaves on a Job for the CronJob's controller.

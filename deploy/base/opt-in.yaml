@@ -11,11 +11,10 @@ kind: ClusterRole
 metadata:
   name: drover-controller-opt-in
 rules:
-# Setting an owner reference requires delete.
 - apiGroups: [admissionregistration.k8s.io]
   resources: [mutatingwebhookconfigurations]
   resourceNames: [drover-opt-in]
-  verbs: [get, update, delete]
+  verbs: [get, update]
 # This role owns the objects that the webhook server creates, so uninstalling deletes them.
 - apiGroups: [rbac.authorization.k8s.io]
   resources: [clusterroles]

@@ -3,11 +3,12 @@
 // Command crds writes the deep copies of the API types in internal/apis/volcano and the CustomResourceDefinitions in deploy/crds. It is
 // run by `make generate` and takes no arguments.
 //
-// The definitions are those of controller-gen with four changes: descriptions within pod templates and claims are left out, as they
-// are nine tenths of the text and known from elsewhere; pod templates are spelt out for Jobs only, because an API server takes a
-// second for each time that it reads them, and what other kinds hold is checked when it becomes a Job; patches
-// of Jobs need not be whole, and nothing is filled in in them; and Helm is told to keep a
-// definition when a chart goes, because all objects of the kind would go with it.
+// It changes controller-gen's output in four ways:
+//   - Descriptions inside pod templates and claims are dropped; they are nine tenths of the text.
+//   - Only Jobs keep the pod template schema, because each copy takes the API server a second to load. Templates in other
+//     resources are validated when they become a Job.
+//   - Job patches have no required fields and no defaults.
+//   - Helm is told to keep each CRD on uninstall, because deleting it would delete all of its objects.
 package main
 
 import (

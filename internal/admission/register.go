@@ -58,6 +58,9 @@ func (s *Server) resolveOwner(ctx context.Context) error {
 }
 
 func (s *Server) objectMeta(name string) metav1.ObjectMeta {
+	if s.cfg.Preinstalled {
+		return metav1.ObjectMeta{Name: name}
+	}
 	return metav1.ObjectMeta{Name: name, OwnerReferences: s.owners}
 }
 

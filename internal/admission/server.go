@@ -34,6 +34,9 @@ type Config struct {
 	ExternalCertificate bool
 	// Owner names the ClusterRole that owns every object the server creates; "" means none.
 	Owner string
+	// Preinstalled means that the manifests contain the webhook configuration. It then gets no owner: the garbage collector would
+	// race with kubectl delete, which fails on a missing object.
+	Preinstalled bool
 	// ShutdownDelay is how long the server keeps serving after Run is canceled, while its Service stops routing to it.
 	ShutdownDelay time.Duration
 	// Name is the name of the webhook configurations; "" means config.WebhooksName.

@@ -70,7 +70,9 @@ func (w webhooks) Run(ctx context.Context) error {
 // newOptInServer returns the server of the namespace opt-in webhook. It is separate from Admission, which waits for the Volcano CRDs.
 func newOptInServer(cfg config.Admission, kube kubernetes.Interface, log *slog.Logger) (*admission.Server, error) {
 	cfg.Name = cmp.Or(cfg.Name, config.OptInWebhookName)
-	return admission.New(serverConfig(cfg, nil), []admission.Webhook{admission.NamespaceOptIn()}, kube, clock.RealClock{}, log.With("part", "opt-in"))
+	server := serverConfig(cfg, nil)
+	server.Preinstalled = true
+	return admission.New(server, []admission.Webhook{admission.NamespaceOptIn()}, kube, clock.RealClock{}, log.With("part", "opt-in"))
 }
 
 func serverConfig(cfg config.Admission, policies []admission.Policy) admission.Config {

@@ -59,10 +59,10 @@ var errLogged = errors.New("see the log")
 // NewCommand returns the root command, which calls run with the validated options.
 func NewCommand(logTo io.Writer, run func(ctx context.Context, o *Options, log *slog.Logger) error) *cobra.Command {
 	o := &Options{}
+	var printVersion bool
 	cmd := &cobra.Command{
-		Use:     "drover-controller",
-		Short:   "Run Drover's controllers against a Kubernetes API server",
-		Version: release.Name("drover-controller", release.Version()),
+		Use:   "drover-controller",
+		Short: "Run Drover's controllers against a Kubernetes API server",
 		Long: `Run Drover's controllers against the cluster of a kubeconfig, or the cluster that this process runs in.
 
 --manage=marked runs alongside the built-in controllers. It reconciles only objects that opted in,
@@ -76,6 +76,10 @@ Exit codes: 0 stopped by a signal, 1 failed, 2 invalid usage.`,
 		SilenceUsage: true, SilenceErrors: true,
 		CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if printVersion {
+				_, err := fmt.Fprintln(cmd.OutOrStdout(), release.Name(cmd.Name(), release.Version()))
+				return err
+			}
 			if err := o.complete(cmd.Flags()); err != nil {
 				return usageError{err}
 			}
@@ -89,7 +93,8 @@ Exit codes: 0 stopped by a signal, 1 failed, 2 invalid usage.`,
 			return err
 		},
 	}
-	cmd.SetVersionTemplate("{{.Version}}\n")
+	// Avoid cobra's Set*Template: linking text/template disables dead method elimination, which nearly doubles the binary.
+	cmd.Flags().BoolVar(&printVersion, "version", false, "Print the version and exit")
 	cmd.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return usageError{err} })
 	o.addSharedFlags(cmd.PersistentFlags())
 	o.addControllerFlags(cmd.Flags())

@@ -45,17 +45,20 @@ func TestNamespacesAreSelectedByAFlag(t *testing.T) {
 
 func TestAFlagThatMakesNoSenseIsWrongUsage(t *testing.T) {
 	cases := map[string]struct{ args, want string }{
-		"no namespace":                    {"--namespaces=", "--namespaces: names none"},
-		"no name":                         {"--namespaces=a,B_c", `--namespaces: "B_c" is not a valid namespace name`},
-		"a pattern":                       {"--namespaces=a,*", `--namespaces: "*" is not a valid namespace name`},
-		"a name with a tail":              {"--namespaces=a/b", `--namespaces: "a/b" is not a valid namespace name`},
-		"a Service without its namespace": {"--webhook-service=drover-webhook", `--webhook-service: "drover-webhook" is not of the form namespace/name`},
-		"a Secret without a name":         {"--webhook-secret=a/", `--webhook-secret: "a/" is not of the form namespace/name`},
-		"a leader that stops too late":    {"--leader-elect-renew-deadline=20s", "--leader-elect-lease-duration: 15s is not longer than --leader-elect-renew-deadline, 20s"},
+		"no namespace":                      {"--namespaces=", "--namespaces: names none"},
+		"no name":                           {"--namespaces=a,B_c", `--namespaces: "B_c" is not a valid namespace name`},
+		"log format":                        {"--log-format=xml", `--log-format: "xml" is not known`},
+		"overcommit":                        {"--gang-overcommit=NaN", "--gang-overcommit: NaN is invalid"},
+		"opt-in without the Job controller": {"--opt-in-webhook-bind-address=:0 --controllers=cronjob", "add job to --controllers"},
+		"a pattern":                         {"--namespaces=a,*", `--namespaces: "*" is not a valid namespace name`},
+		"a name with a tail":                {"--namespaces=a/b", `--namespaces: "a/b" is not a valid namespace name`},
+		"a Service without its namespace":   {"--webhook-service=drover-webhook", `--webhook-service: "drover-webhook" is not of the form namespace/name`},
+		"a Secret without a name":           {"--webhook-secret=a/", `--webhook-secret: "a/" is not of the form namespace/name`},
+		"a leader that stops too late":      {"--leader-elect-renew-deadline=20s", "--leader-elect-lease-duration: 15s is not longer than --leader-elect-renew-deadline, 20s"},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
-			_, err := parsed(tc.args)
+			_, err := parsed(strings.Fields(tc.args)...)
 			if !errors.As(err, new(usageError)) || !strings.Contains(err.Error(), tc.want) {
 				t.Errorf("error %v, want %q", err, tc.want)
 			}

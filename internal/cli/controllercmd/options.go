@@ -66,11 +66,12 @@ func (o *Options) addWebhookFlags(f *pflag.FlagSet) {
 		f.StringVar(&a.Listen, prefix+"-bind-address", "", "Address of the server for "+subject+"; empty disables it")
 		f.StringVar(&a.Service, prefix+"-service", "", "namespace/name of the Service for "+subject+"; if empty, the API server calls the bind address")
 		f.StringVar(&a.Secret, prefix+"-secret", "", "namespace/name of the TLS Secret for "+subject+" (default kube-system/"+name+"-webhook)")
-		f.StringVar(&a.Owner, prefix+"-owner", "", "ClusterRole whose deletion also deletes the configuration and Secret of "+subject)
 	}
 	server(&o.Admission, "webhook", "the Volcano webhooks", config.WebhooksName)
 	server(&o.OptIn, "opt-in-webhook", "the namespace opt-in webhook", config.OptInWebhookName)
 	f.StringVar(&o.Admission.Name, "webhook-name", "", "Name of the Volcano webhook configurations, unique to each installation (default "+config.WebhooksName+")")
+	f.StringVar(&o.Admission.Owner, "webhook-owner", "", "ClusterRole whose deletion also deletes the configurations, policies and Secret of the Volcano webhooks")
+	f.StringVar(&o.OptIn.Owner, "opt-in-webhook-owner", "", "ClusterRole whose deletion also deletes the Secret of the namespace opt-in webhook")
 	f.BoolVar(&o.Admission.ExternalCertificate, "webhook-external-certificate", false, "Only read the webhook Secrets (tls.crt, tls.key, ca.crt), for example when cert-manager maintains them")
 	f.DurationVar(&o.Admission.ShutdownDelay, "webhook-shutdown-delay", 5*time.Second, "How long webhooks behind a Service keep serving after SIGTERM")
 }

@@ -79,11 +79,10 @@
   verbs: [get, list, watch, delete]
 {{- end }}
 {{- define "drover.rules.opt-in" }}
-# Setting an owner reference requires delete.
 - apiGroups: [admissionregistration.k8s.io]
   resources: [mutatingwebhookconfigurations]
   resourceNames: [{{ .object }}]
-  verbs: [get, update, delete]
+  verbs: [get, update]
 # This role owns the objects that the webhook server creates, so uninstalling deletes them.
 - apiGroups: [rbac.authorization.k8s.io]
   resources: [clusterroles]

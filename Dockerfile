@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-# The image of drover-controller:
+# The drover-controller image. `make dist` builds one without Docker.
 #
-#   docker build -t drover-controller .
+#   docker build --build-arg VERSION=v0.2.0 --build-arg COMMIT=$(git rev-parse --short=12 HEAD) -t drover-controller .
 #
 # The builder needs Go's module proxy; the result holds the one static binary and root certificates.
 ARG GO_VERSION=1.26
@@ -10,7 +10,10 @@ WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
-RUN CGO_ENABLED=0 go build -ldflags="-s -w" -o /drover-controller ./cmd/drover-controller
+ARG VERSION
+ARG COMMIT
+RUN stamp=github.com/drover-dev/drover/internal/version && \
+    CGO_ENABLED=0 go build -ldflags="-s -w -X $stamp.version=$VERSION -X $stamp.commit=$COMMIT" -o /drover-controller ./cmd/drover-controller
 
 FROM scratch
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/

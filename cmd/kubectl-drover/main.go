@@ -1,0 +1,21 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Command kubectl-drover is a kubectl plugin with Drover's client commands. It has no embedded cluster, and finds the cluster by
+// kubectl's kubeconfig rules.
+package main
+
+import (
+	"os"
+	"syscall"
+	_ "time/tzdata" // the machine may have no time zone database
+
+	"github.com/drover-dev/drover/internal/cli"
+	"github.com/drover-dev/drover/internal/cli/command"
+	"github.com/drover-dev/drover/internal/cli/release"
+)
+
+func main() {
+	ctx := command.UntilSignal(syscall.SIGINT, syscall.SIGTERM)
+	streams := command.Streams{In: os.Stdin, Out: os.Stdout, ErrOut: os.Stderr}
+	os.Exit(int(cli.Main(ctx, os.Args[1:], streams, cli.Deps{Version: release.Version(), Plugin: true})))
+}

@@ -1,0 +1,18 @@
+# SPDX-License-Identifier: Apache-2.0
+
+PREFIX ?= $(if $(filter 0,$(shell id -u)),/usr/local,$(HOME)/.local)
+# Only the kubectl plugin runs on other systems than Linux.
+BINARIES := $(if $(filter Linux,$(shell uname -s)),drover drover-controller) kubectl-drover
+
+dist: ## tarballs, .deb, .rpm, chart and image in dist/release; PLATFORMS="linux/arm64 darwin/arm64" adds platforms
+	@hack/dist.sh
+
+install: ## install the binaries into PREFIX/bin (/usr/local for root, else ~/.local)
+	@hack/build.sh $(addprefix ./cmd/,$(BINARIES))
+	mkdir -p "$(DESTDIR)$(PREFIX)/bin"
+	install -m 0755 $(addprefix bin/,$(BINARIES)) "$(DESTDIR)$(PREFIX)/bin"
+
+uninstall: ## remove the installed binaries; data directories are kept
+	rm -f $(foreach binary,$(BINARIES),"$(DESTDIR)$(PREFIX)/bin/$(binary)")
+
+.PHONY: dist install uninstall

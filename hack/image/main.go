@@ -1,0 +1,94 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Command image writes the drover-controller image as an OCI layout, without a container engine. hack/dist.sh runs it:
+//
+//	image -layout DIR -version 1.2.3 -commit COMMIT ARCH=BINARY...
+package main
+
+import (
+	"archive/tar"
+	"bytes"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"log"
+	"os"
+	"strings"
+
+	v1 "github.com/google/go-containerregistry/pkg/v1"
+	"github.com/google/go-containerregistry/pkg/v1/empty"
+	"github.com/google/go-containerregistry/pkg/v1/layout"
+	"github.com/google/go-containerregistry/pkg/v1/mutate"
+	"github.com/google/go-containerregistry/pkg/v1/tarball"
+	"github.com/google/go-containerregistry/pkg/v1/types"
+)
+
+func main() {
+	dir := flag.String("layout", "", "directory to write")
+	version := flag.String("version", "", "version and tag of the image")
+	commit := flag.String("commit", "", "git commit")
+	flag.Parse()
+	if err := writeLayout(*dir, *version, *commit, flag.Args()); err != nil {
+		log.Fatalf("building the image: %v", err)
+	}
+}
+
+func writeLayout(dir, version, commit string, binaries []string) error {
+	if dir == "" || version == "" || len(binaries) == 0 {
+		return errors.New("-layout, -version and at least one ARCH=BINARY are required")
+	}
+	config := v1.Config{
+		Entrypoint: []string{"/drover-controller"}, User: "65532:65532", Env: []string{"GODEBUG=netdns=go"},
+		Labels: map[string]string{
+			"org.opencontainers.image.version": version, "org.opencontainers.image.revision": commit, "org.opencontainers.image.licenses": "Apache-2.0",
+		},
+	}
+	var index v1.ImageIndex = empty.Index
+	for _, arg := range binaries {
+		arch, binary, _ := strings.Cut(arg, "=")
+		image, err := newImage(arch, binary, config)
+		if err != nil {
+			return fmt.Errorf("%s: %w", arch, err)
+		}
+		index = mutate.AppendManifests(index, mutate.IndexAddendum{Add: image, Descriptor: v1.Descriptor{Platform: &v1.Platform{OS: "linux", Architecture: arch}}})
+	}
+	path, err := layout.Write(dir, empty.Index)
+	if err != nil {
+		return err
+	}
+	return path.AppendIndex(index, layout.WithAnnotations(map[string]string{
+		"org.opencontainers.image.ref.name": version, "io.containerd.image.name": "docker.io/library/drover-controller:" + version,
+	}))
+}
+
+// newImage returns an image of one layer. It needs no root certificates: the controller trusts only the cluster's CA.
+func newImage(arch, binary string, config v1.Config) (v1.Image, error) {
+	var files bytes.Buffer
+	w := tar.NewWriter(&files)
+	if err := errors.Join(addFile(w, binary, "drover-controller", 0o755), addFile(w, "LICENSE", "LICENSE", 0o644), addFile(w, "NOTICE", "NOTICE", 0o644), w.Close()); err != nil {
+		return nil, err
+	}
+	open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(files.Bytes())), nil }
+	layer, err := tarball.LayerFromOpener(open, tarball.WithMediaType(types.OCILayer), tarball.WithCompressedCaching)
+	if err != nil {
+		return nil, err
+	}
+	base := mutate.ConfigMediaType(mutate.MediaType(empty.Image, types.OCIManifestSchema1), types.OCIConfigJSON)
+	if base, err = mutate.ConfigFile(base, &v1.ConfigFile{OS: "linux", Architecture: arch, Config: config, RootFS: v1.RootFS{Type: "layers"}}); err != nil {
+		return nil, err
+	}
+	return mutate.AppendLayers(base, layer)
+}
+
+func addFile(w *tar.Writer, source, name string, mode int64) error {
+	content, err := os.ReadFile(source)
+	if err != nil {
+		return err
+	}
+	if err := w.WriteHeader(&tar.Header{Name: name, Mode: mode, Size: int64(len(content))}); err != nil {
+		return err
+	}
+	_, err = w.Write(content)
+	return err
+}

@@ -1,0 +1,19 @@
+# SPDX-License-Identifier: Apache-2.0
+# The .deb and .rpm. hack/dist.sh runs nfpm in a directory that holds the listed files.
+name: drover
+version: ${VERSION}
+arch: ${ARCH}
+section: admin
+maintainer: The Drover authors
+license: Apache-2.0
+description: |
+  Kubernetes Jobs, CronJobs and Volcano Jobs, in a cluster or on one machine
+  Includes the standalone cluster, the controller and the kubectl plugin.
+suggests: [runc]
+contents:
+- {src: drover, dst: /usr/bin/drover}
+- {src: drover-controller, dst: /usr/bin/drover-controller}
+- {src: kubectl-drover, dst: /usr/bin/kubectl-drover}
+- {src: LICENSE, dst: /usr/share/doc/drover/copyright}
+- {src: NOTICE, dst: /usr/share/doc/drover/NOTICE}
+- {src: README.md, dst: /usr/share/doc/drover/README.md}

@@ -1,0 +1,108 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package cluster
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	rbacv1 "k8s.io/api/rbac/v1"
+	"sigs.k8s.io/yaml"
+
+	"github.com/drover-dev/drover/internal/testutil/plane"
+)
+
+func render(t *testing.T, values string) (string, error) {
+	t.Helper()
+	return try("", helm(t), "template", "drover", chart, "-n", systemNamespace, "--include-crds", "--set", values)
+}
+
+func rolesOf(t *testing.T, manifests string) map[string][]rbacv1.PolicyRule {
+	t.Helper()
+	roles := map[string][]rbacv1.PolicyRule{}
+	for document := range strings.SplitSeq(manifests, "\n---\n") {
+		var role rbacv1.Role
+		check(t, yaml.Unmarshal([]byte(document), &role))
+		for i, rule := range role.Rules {
+			if rule.Resources[0] == "secrets" && len(rule.ResourceNames) == 1 { // the chart names Secrets after the release
+				role.Rules[i].ResourceNames[0] = strings.Replace(rule.ResourceNames[0], "-controller", "", 1)
+			}
+		}
+		if strings.HasSuffix(role.Kind, "Role") {
+			roles[role.Namespace+"/"+role.Name] = role.Rules
+		}
+	}
+	return roles
+}
+
+func TestChartGrantsTheRolesOfTheManifests(t *testing.T) {
+	want := map[string][]rbacv1.PolicyRule{}
+	for _, dir := range []string{"overlays/replace", "overlays/volcano", "components/install-crds"} {
+		maps.Copy(want, rolesOf(t, run(t, plane.Binary(t), "kubectl", "kustomize", "deploy/"+dir)))
+	}
+	got, err := render(t, allControllers+",manage=all,namespaceOptIn.enabled=true,extraArgs={--install-crds}")
+	check(t, err)
+	if diff := cmp.Diff(want, rolesOf(t, got)); diff != "" || len(want) == 0 {
+		t.Errorf("roles (-kustomize +chart):\n%s", diff)
+	}
+}
+
+func TestChartValues(t *testing.T) {
+	run(t, helm(t), "lint", "--strict", chart)
+	digest := "sha256:" + strings.Repeat("a", 64)
+	// An expectation that starts with ! must not appear.
+	for values, expectations := range map[string][]string{
+		"replicas=2":       {"!CustomResourceDefinition", "!priorityClassName", "!runAsUser", "runAsNonRoot: true", "--opt-in-webhook-service"},
+		"manage=all":       {"--controllers=job,cronjob", "!opt-in"},
+		"namespaces={a,b}": {"--namespaces=a,b", "namespace: b", "!kind: ClusterRole"},
+		allControllers:     {"kind: CustomResourceDefinition", "!drover-controller-crds"},
+		allControllers + ",volcano.installCRDs=false,volcano.webhooks=false,volcano.gangOvercommit=0": {"!kind: CustomResourceDefinition", "!-admission", "--gang-overcommit=0"},
+		allControllers + ",extraArgs={--webhook-name=mine}":                                           {"resourceNames: [mine]"},
+		"image.digest=" + digest:                               {"drover-controller@" + digest},
+		"serviceAccount.create=false,serviceAccount.name=mine": {"serviceAccountName: mine", "kind: ServiceAccount\n  name: mine", "!\nkind: ServiceAccount"},
+		"podLabels.team=x,podAnnotations.note=z,podSecurityContext.runAsUser=65532,nodeSelector.pool=p": {"team: x", "note: z", "runAsUser: 65532", "pool: p"},
+		"certManager.enabled=true":                                                              {"kind: Issuer", "secretName: drover-controller-tls", "/drover-controller-tls", "--webhook-external-certificate"},
+		"certManager.enabled=true,certManager.issuerRef.name=mine":                              {"!kind: Issuer", "name: mine"},
+		"serviceMonitor.enabled=true,prometheusRule.enabled=true,grafanaDashboard.enabled=true": {"kind: ServiceMonitor", "alert: DroverDown", "schemaVersion"},
+		"cronJobMetrics=false,logFormat=json":                                                   {"--cronjob-metrics=false", "--log-format=json"},
+	} {
+		out, err := render(t, values)
+		check(t, err)
+		for _, expectation := range expectations {
+			if text, absent := strings.CutPrefix(expectation, "!"); strings.Contains(out, text) == absent {
+				t.Errorf("--set %s: %q does not hold", values, expectation)
+			}
+		}
+	}
+	for values, want := range map[string]string{"manage=some": "/manage", "controllers={jobs}": "/controllers", "serviceAccount.create=false": "serviceAccount.name is required"} {
+		if _, err := render(t, values); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("--set %s: got %v, want an error with %q", values, err, want)
+		}
+	}
+}
+
+func TestAlertRules(t *testing.T) {
+	run(t, promtool(t), "test", "rules", "deploy/monitoring/alerts_test.yaml")
+}
+
+func TestDashboardQueriesAreValid(t *testing.T) {
+	text, err := os.ReadFile(root + "/deploy/monitoring/dashboard.json")
+	check(t, err)
+	var dashboard struct {
+		Panels []struct{ Targets []struct{ Expr string } }
+	}
+	check(t, json.Unmarshal(text, &dashboard))
+	rules := []byte("groups:\n- name: dashboard\n  rules:\n")
+	for i, panel := range dashboard.Panels {
+		rules = fmt.Appendf(rules, "  - {record: panel%d, expr: %q}\n", i, strings.ReplaceAll(panel.Targets[0].Expr, "$__rate_interval", "5m"))
+	}
+	file := filepath.Join(t.TempDir(), "rules.yaml")
+	check(t, os.WriteFile(file, rules, 0o600))
+	run(t, promtool(t), "check", "rules", file)
+}

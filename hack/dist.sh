@@ -45,13 +45,13 @@ for platform in $platforms; do
 	pack -C "$stage" -czf "$out/kubectl-drover_$suffix.tar.gz" kubectl-drover LICENSE NOTICE
 	[[ $os == linux ]] || continue
 
-	build ./cmd/drover
+	build ./cmd/drover ./cmd/drover-controller
 	# The image has no C library. Where cgo is on, linking statically avoids compiling everything again without it. glibc's
 	# warnings about getaddrinfo do not apply, because the image selects Go's resolver.
 	static=
 	[[ $(GOOS=$os GOARCH=$arch go env CGO_ENABLED) == 0 ]] || static="-linkmode=external -extldflags=-static"
-	LDFLAGS="$LDFLAGS $static" build ./cmd/drover-controller
-	controllers+=("$arch=$stage/drover-controller")
+	stage=$work/static-$arch LDFLAGS="$LDFLAGS $static" build ./cmd/drover-controller
+	controllers+=("$arch=$work/static-$arch/drover-controller")
 	pack -C "$work" -czf "$out/drover_$suffix.tar.gz" "drover_$suffix"
 	for format in deb rpm; do
 		(cd "$stage" && ARCH=$arch "$work/nfpm" package --config "$root/hack/nfpm.yaml" --packager "$format" --target "$out" >/dev/null)
@@ -70,4 +70,4 @@ dist=${DIST:-dist/release}
 mkdir -p "$dist"
 mv "$out"/* "$dist"
 echo "wrote $dist:"
-cut -c66- "$dist/SHA256SUMS"
+cut -c67- "$dist/SHA256SUMS"

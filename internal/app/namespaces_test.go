@@ -168,7 +168,7 @@ func (r *recorder) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	case req.URL.Query().Get("limit") == "1":
 		r.note(req)
 		fmt.Fprintf(w, `{"kind":%q,"apiVersion":%q,"metadata":{"resourceVersion":"1"},"items":[]}`, listKinds[path.Base(req.URL.Path)], parts[1]+"/"+parts[2])
-	case req.URL.RawQuery == "watch=true": // only to see whether it could be
+	case req.URL.Query().Has("watch") && !req.URL.Query().Has("allowWatchBookmarks"): // the check for a served CRD, not an informer
 		r.note(req)
 	default:
 		r.note(req)
@@ -207,8 +207,12 @@ func TestControllersAskOnlyForTheNamespacesThatAreSelected(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- c.Run(ctx) }()
+	missing := func() []string {
+		asked := api.paths()
+		return slices.DeleteFunc(slices.Clone(want), func(p string) bool { return slices.Contains(asked, p) })
+	}
 	limit := time.After(20 * time.Second)
-	for waiting := true; waiting && len(api.paths()) < len(want); {
+	for waiting := true; waiting && len(missing()) > 0; {
 		select {
 		case <-limit:
 			waiting = false
@@ -219,7 +223,13 @@ func TestControllersAskOnlyForTheNamespacesThatAreSelected(t *testing.T) {
 	if err := <-ended; err != nil {
 		t.Error(err)
 	}
-	if diff := cmp.Diff(want, api.paths()); diff != "" {
-		t.Errorf("asked for (-want +got):\n%s", diff)
+	if paths := missing(); len(paths) > 0 {
+		t.Errorf("never requested: %q", paths)
+	}
+	clusterScoped := []string{"version", "priorityclasses", "queues", "nodes"}
+	for _, p := range api.paths() {
+		if !strings.Contains(p, "/namespaces/a/") && !strings.Contains(p, "/namespaces/b/") && !slices.Contains(clusterScoped, path.Base(p)) {
+			t.Errorf("requested %s, outside the selected namespaces", p)
+		}
 	}
 }

@@ -22,6 +22,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/drover-dev/drover/internal/admission"
+	"github.com/drover-dev/drover/internal/core/cronjob"
 	"github.com/drover-dev/drover/internal/core/job"
 )
 
@@ -137,7 +138,7 @@ func describeDependent(object runtime.Object) string {
 			return fmt.Sprintf("Job %s/%s is unfinished: wait for it, or recreate it without spec.managedBy", o.Namespace, o.Name)
 		}
 	case *batchv1.CronJob:
-		if o.Annotations["drover.dev/scheduled-by"] == "drover" {
+		if o.Annotations[cronjob.AnnotationScheduledBy] == "drover" {
 			return fmt.Sprintf("CronJob %[1]s/%[2]s is scheduled by Drover: run kubectl drover release -n %[1]s %[2]s", o.Namespace, o.Name)
 		}
 		if ptr.Deref(o.Spec.JobTemplate.Spec.ManagedBy, "") == job.MarkedManager {

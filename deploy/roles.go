@@ -14,13 +14,13 @@ import (
 	"k8s.io/apimachinery/pkg/util/yaml"
 )
 
-//go:embed base/rbac.yaml components/install-crds/rbac.yaml overlays/volcano/rbac.yaml
+//go:embed base/rbac.yaml components/notifications/rbac.yaml components/install-crds/rbac.yaml overlays/volcano/rbac.yaml
 var files embed.FS
 
 // ClusterRoles returns the ClusterRoles of all controllers. The standalone cluster grants them to its own controllers.
 func ClusterRoles() ([]rbacv1.ClusterRole, error) {
 	var roles []rbacv1.ClusterRole
-	for _, name := range []string{"base/rbac.yaml", "components/install-crds/rbac.yaml", "overlays/volcano/rbac.yaml"} {
+	for _, name := range []string{"base/rbac.yaml", "components/notifications/rbac.yaml", "components/install-crds/rbac.yaml", "overlays/volcano/rbac.yaml"} {
 		text, err := files.ReadFile(name)
 		if err != nil {
 			return nil, fmt.Errorf("reading %s: %w", name, err)

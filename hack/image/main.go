@@ -8,6 +8,7 @@ package main
 import (
 	"archive/tar"
 	"bytes"
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
@@ -62,10 +63,14 @@ func writeLayout(dir, version, commit string, binaries []string) error {
 	}))
 }
 
-// newImage returns an image of one layer. It needs no root certificates: the controller trusts only the cluster's CA.
+// newImage returns an image of one layer. It includes the build host's root certificates, which notifications need.
 func newImage(arch, binary string, config v1.Config) (v1.Image, error) {
+	const roots = "etc/ssl/certs/ca-certificates.crt"
 	var files bytes.Buffer
 	w := tar.NewWriter(&files)
+	if err := addFile(w, cmp.Or(os.Getenv("SSL_CERT_FILE"), "/"+roots), roots, 0o644); err != nil {
+		return nil, fmt.Errorf("%w; install ca-certificates, or set SSL_CERT_FILE to a CA bundle", err)
+	}
 	if err := errors.Join(addFile(w, binary, "drover-controller", 0o755), addFile(w, "LICENSE", "LICENSE", 0o644), addFile(w, "NOTICE", "NOTICE", 0o644), w.Close()); err != nil {
 		return nil, err
 	}

@@ -45,13 +45,7 @@ type Admission struct {
 
 // Validate reports every invalid setting by its flag name, which starts with prefix, such as "--webhook".
 func (a Admission) Validate(prefix string) error {
-	var errs []error
-	for _, f := range [...]struct{ name, value string }{{"service", a.Service}, {"secret", a.Secret}} {
-		namespace, name, ok := strings.Cut(f.value, "/")
-		if f.value != "" && (!ok || len(validation.IsDNS1123Label(namespace)) > 0 || len(validation.IsDNS1123Subdomain(name)) > 0) {
-			errs = append(errs, fmt.Errorf("%s-%s: %q is not of the form namespace/name", prefix, f.name, f.value))
-		}
-	}
+	errs := []error{validateObjectKey(prefix+"-service", a.Service), validateObjectKey(prefix+"-secret", a.Secret)}
 	if problems := validation.IsDNS1123Subdomain(a.Name); a.Name != "" && len(problems) > 0 {
 		errs = append(errs, fmt.Errorf("%s-name: %q is invalid: %s", prefix, a.Name, problems[0]))
 	}
@@ -59,4 +53,13 @@ func (a Admission) Validate(prefix string) error {
 		errs = append(errs, fmt.Errorf("%s-shutdown-delay: %v is negative", prefix, a.ShutdownDelay))
 	}
 	return errors.Join(errs...)
+}
+
+// validateObjectKey checks an optional flag of the form namespace/name.
+func validateObjectKey(flag, value string) error {
+	namespace, name, _ := strings.Cut(value, "/")
+	if value != "" && len(validation.IsDNS1123Label(namespace))+len(validation.IsDNS1123Subdomain(name)) > 0 {
+		return fmt.Errorf("%s: %q is not of the form namespace/name", flag, value)
+	}
+	return nil
 }

@@ -83,6 +83,10 @@ type Controllers struct {
 	InstallKinds bool
 	// EventsWait buffers events that client-go would drop during a burst. The standalone cluster sets it.
 	EventsWait bool
+	// NotifyConfig is the file that defines notification targets; "" disables notifications.
+	NotifyConfig string
+	// NotifyStateSecret is the "namespace/name" of the Secret that holds undelivered notifications.
+	NotifyStateSecret string
 	// QPS limits the requests a second to the API server; 0 means no limit, as API Priority and Fairness protects it.
 	QPS float32
 }
@@ -130,6 +134,7 @@ func (c Controllers) Validate() error {
 	if c.CronJobWorkers < 0 {
 		errs = append(errs, fmt.Errorf("--concurrent-cron-job-syncs: %d is negative", c.CronJobWorkers))
 	}
+	errs = append(errs, validateObjectKey("--notify-state-secret", c.NotifyStateSecret))
 	if c.QPS < 0 {
 		errs = append(errs, fmt.Errorf("--kube-api-qps: %v is negative; 0 means no limit", c.QPS))
 	}

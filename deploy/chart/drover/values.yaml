@@ -47,6 +47,12 @@ volcano:
   # Adds the Volcano resources to the built-in view, edit and admin roles.
   aggregateRoles: true
 
+notifications:
+  # An existing Secret whose key notify.yaml defines the notification targets.
+  secretName: ""
+  # Lets Drover read pod logs, for excerpts in notifications.
+  logs: false
+
 serviceAccount:
   # Set to false to use an existing ServiceAccount.
   create: true

@@ -57,6 +57,8 @@ func (o *Options) addControllerFlags(f *pflag.FlagSet) {
 	c.GangOvercommit = f.Float64("gang-overcommit", config.DefaultGangOvercommit, "With --gang=native, admit gangs up to this multiple of the cluster's capacity; 0 disables the capacity check, for autoscaled clusters")
 	f.StringVar(&c.SchedulerName, "scheduler-name", "", "Default scheduler of Volcano Jobs; plain pods that name it get a PodGroup (default volcano)")
 	f.BoolVar(&c.InstallKinds, "install-crds", false, "Create missing Volcano CRDs and the queues root and default")
+	f.StringVar(&c.NotifyConfig, "notify-config", "", "File that defines notification targets; reloaded when it changes")
+	f.StringVar(&c.NotifyStateSecret, "notify-state-secret", "", "namespace/name of the Secret that holds undelivered notifications (default drover-notify-state in the lease namespace)")
 	f.Float32Var(&c.QPS, "kube-api-qps", 0, "Client-side limit of API requests per second; 0 relies on API Priority and Fairness")
 	f.Var(flag.NewMapStringBool(&o.gates), "feature-gates", "Feature gates of the Job controller: "+config.GateWorkloadWithJob+"=true creates a Workload and a PodGroup for each Job")
 }
@@ -94,6 +96,9 @@ func (o *Options) addProcessFlags(f *pflag.FlagSet) {
 // complete derives the remaining settings from the flags, and validates all of them.
 func (o *Options) complete(f *pflag.FlagSet) error {
 	o.Controllers.NoCronJobMetrics = !o.cronJobMetrics
+	if o.Controllers.NotifyConfig != "" && o.Controllers.NotifyStateSecret == "" {
+		o.Controllers.NotifyStateSecret = o.Lease.Namespace + "/drover-notify-state"
+	}
 	errs := []error{
 		o.Controllers.SetGates(o.gates), o.Controllers.Validate(), o.Admission.Validate("--webhook"), o.OptIn.Validate("--opt-in-webhook"), o.Lease.Validate(),
 	}

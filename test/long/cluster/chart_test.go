@@ -43,10 +43,10 @@ func rolesOf(t *testing.T, manifests string) map[string][]rbacv1.PolicyRule {
 
 func TestChartGrantsTheRolesOfTheManifests(t *testing.T) {
 	want := map[string][]rbacv1.PolicyRule{}
-	for _, dir := range []string{"overlays/replace", "overlays/volcano", "components/install-crds"} {
+	for _, dir := range []string{"overlays/replace", "overlays/volcano", "components/install-crds", "components/notifications"} {
 		maps.Copy(want, rolesOf(t, run(t, plane.Binary(t), "kubectl", "kustomize", "deploy/"+dir)))
 	}
-	got, err := render(t, allControllers+",manage=all,namespaceOptIn.enabled=true,extraArgs={--install-crds}")
+	got, err := render(t, allControllers+",manage=all,namespaceOptIn.enabled=true,notifications.secretName=targets,notifications.logs=true,extraArgs={--install-crds}")
 	check(t, err)
 	if diff := cmp.Diff(want, rolesOf(t, got)); diff != "" || len(want) == 0 {
 		t.Errorf("roles (-kustomize +chart):\n%s", diff)
@@ -58,10 +58,11 @@ func TestChartValues(t *testing.T) {
 	digest := "sha256:" + strings.Repeat("a", 64)
 	// An expectation that starts with ! must not appear.
 	for values, expectations := range map[string][]string{
-		"replicas=2":       {"!CustomResourceDefinition", "!priorityClassName", "!runAsUser", "runAsNonRoot: true", "--opt-in-webhook-service"},
-		"manage=all":       {"--controllers=job,cronjob", "!opt-in"},
-		"namespaces={a,b}": {"--namespaces=a,b", "namespace: b", "!kind: ClusterRole"},
-		allControllers:     {"kind: CustomResourceDefinition", "!drover-controller-crds"},
+		"replicas=2":                       {"!CustomResourceDefinition", "!priorityClassName", "!runAsUser", "runAsNonRoot: true", "--opt-in-webhook-service"},
+		"notifications.secretName=targets": {"secretName: targets", "--notify-config=", "!pods/log"},
+		"manage=all":                       {"--controllers=job,cronjob", "!opt-in"},
+		"namespaces={a,b}":                 {"--namespaces=a,b", "namespace: b", "!kind: ClusterRole"},
+		allControllers:                     {"kind: CustomResourceDefinition", "!drover-controller-crds"},
 		allControllers + ",volcano.installCRDs=false,volcano.webhooks=false,volcano.gangOvercommit=0": {"!kind: CustomResourceDefinition", "!-admission", "--gang-overcommit=0"},
 		allControllers + ",extraArgs={--webhook-name=mine}":                                           {"resourceNames: [mine]"},
 		"image.digest=" + digest:                               {"drover-controller@" + digest},

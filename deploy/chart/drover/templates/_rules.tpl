@@ -202,6 +202,20 @@
   resourceNames: [{{ .name }}]
   verbs: [get]
 {{- end }}
+{{- define "drover.rules.pod-logs" }}
+- apiGroups: [""]
+  resources: [pods/log]
+  verbs: [get]
+{{- end }}
+{{- define "drover.rules.notify-state" }}
+- apiGroups: [""]
+  resources: [secrets]
+  verbs: [create]
+- apiGroups: [""]
+  resources: [secrets]
+  resourceNames: [{{ .object }}]
+  verbs: [get, update]
+{{- end }}
 {{- define "drover.rules.crds" }}
 - apiGroups: [apiextensions.k8s.io]
   resources: [customresourcedefinitions]

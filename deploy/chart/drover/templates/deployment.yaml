@@ -64,6 +64,10 @@ spec:
         {{- if include "drover.certManager" . }}
         - --webhook-external-certificate
         {{- end }}
+        {{- if (.Values.notifications).secretName }}
+        - --notify-config=/etc/drover/notify/notify.yaml
+        - --notify-state-secret=$(POD_NAMESPACE)/{{ include "drover.name" . }}-notify-state
+        {{- end }}
         - --log-format={{ .Values.logFormat | default "text" }}
         - --cronjob-metrics={{ dig "cronJobMetrics" true .Values.AsMap }}
         {{- range .Values.extraArgs }}
@@ -98,3 +102,13 @@ spec:
             path: /readyz
             port: metrics
           periodSeconds: 5
+      {{- with (.Values.notifications).secretName }}
+        volumeMounts:
+        - name: notify
+          mountPath: /etc/drover/notify
+          readOnly: true
+      volumes:
+      - name: notify
+        secret:
+          secretName: {{ . }}
+      {{- end }}

@@ -2,6 +2,9 @@
 {{- $volcano := include "drover.volcano" . }}
 {{- range $namespace := .Values.namespaces | default (list "") }}
 {{- include "drover.role" (dict "root" $ "name" $name "rules" "jobs" "namespace" $namespace) }}
+{{- if ($.Values.notifications).logs }}
+{{- include "drover.role" (dict "root" $ "name" (print $name "-pod-logs") "rules" "pod-logs" "namespace" $namespace) }}
+{{- end }}
 {{- if has "cronjob" $.Values.controllers }}
 {{- include "drover.role" (dict "root" $ "name" (print $name "-cronjobs") "rules" "cronjobs" "namespace" $namespace) }}
 {{- end }}
@@ -27,4 +30,7 @@
 {{- end }}
 {{- if or (has "--install-crds" .Values.extraArgs) (has "--install-crds=true" .Values.extraArgs) }}
 {{- include "drover.role" (dict "root" $ "name" (print $name "-crds") "rules" "crds" "namespace" "") }}
+{{- end }}
+{{- if (.Values.notifications).secretName }}
+{{- include "drover.role" (dict "root" $ "name" (print $name "-notify-state") "rules" "notify-state" "namespace" .Release.Namespace "object" (print $name "-notify-state")) }}
 {{- end }}

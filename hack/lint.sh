@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: Apache-2.0
-# Runs the linters, go vet among them. The linter itself is built once, at the version that hack/tools/go.mod names.
+# Runs ESLint and the type checker on the dashboard, and golangci-lint (with go vet) on the Go code. That is built once, at the version that hack/tools/go.mod names.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 tool=bin/golangci-lint
@@ -10,4 +10,6 @@ if [[ ! -x $tool || hack/tools/go.mod -nt $tool ]]; then
 	go build -modfile=hack/tools/go.mod -o $tool github.com/golangci/golangci-lint/v2/cmd/golangci-lint
 	touch $tool
 fi
+command -v npm >/dev/null || hack/need.sh nodejs npm
+(cd internal/web && npm ci --silent --no-audit && npm run --silent lint)
 $tool run ./...

@@ -6,7 +6,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-hack/need.sh gcc libc6-dev perl python3 runc busybox-static uidmap iproute2 systemd
+hack/need.sh gcc libc6-dev perl python3 runc busybox-static uidmap iproute2 systemd chromium
 
 # These link the control plane or run the binary. The race detector would compile Kubernetes a second time.
 heavy='/internal/controlplane|/cmd/drover$|/test/'

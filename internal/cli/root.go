@@ -40,6 +40,7 @@ import (
 	"github.com/drover-dev/drover/internal/cli/target"
 	"github.com/drover-dev/drover/internal/cli/tree"
 	"github.com/drover-dev/drover/internal/cli/trigger"
+	"github.com/drover-dev/drover/internal/cli/ui"
 	"github.com/drover-dev/drover/internal/cli/vcctl"
 	"github.com/drover-dev/drover/internal/cli/wait"
 	"github.com/drover-dev/drover/internal/core/suggest"
@@ -208,6 +209,7 @@ func NewRoot(f *command.Factory, deps Deps) *cobra.Command {
 		backfill.NewCommand(f, backfill.Run),
 		plan.NewCommand(f, plan.Run),
 		importcmd.NewCommand(f, importcmd.Run),
+		ui.NewCommand(f),
 		cron.NewCommand(f, cron.RunLint),
 	)
 	group(other, "Other:", kubectl.NewCommand(f, kubectl.Run), newVersion(f))

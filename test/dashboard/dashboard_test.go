@@ -31,7 +31,8 @@ func TestDashboard(t *testing.T) {
 	b.see(".lane", "exit 3")
 	b.see(".log", "unexpected <img src=x>")
 	b.screenshot("run")
-	b.press("/UNEXP")
+	b.await("dispatchEvent(new KeyboardEvent('keydown', {key: '/'}))") // press would also type the slash
+b.press("UNEXP")
 	b.see(".log mark", "unexp")
 	b.await("document.querySelectorAll('[data-line]').length == 1 && location.hash.includes('UNEXP')")
 	b.act("Retry")

@@ -49,6 +49,9 @@ func main() {
 	flag.DurationVar(&b.rest, "rest", time.Minute, "wait before the idle cluster is measured")
 	flag.DurationVar(&b.idle, "idle", 20*time.Second, "how long the idle cluster is watched")
 	flag.StringVar(&b.profile, "profile", "", "write a CPU profile of the cluster, taken while the many Jobs run, to this file, and do nothing else")
+	flag.IntVar(&b.soak, "soak", 0, "only run this many Jobs under a history limit, and report resource use")
+	flag.IntVar(&b.rounds, "compare", 0, "only compare throughput with and without the run archive, in this many rounds")
+	flag.StringVar(&b.baseline, "baseline", "", "another drover binary for -compare")
 	flag.Parse()
 	if err := b.run(ctx); err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)
@@ -63,11 +66,14 @@ type bench struct {
 	single, many, kept int
 	rest, idle         time.Duration
 	profile            string
+	soak, rounds       int
+	baseline           string
 	show               io.Writer // progress
 
 	dir    string
 	cmd    *exec.Cmd
 	client kubernetes.Interface
+	owner  *batchv1.CronJob // of the Jobs; nil: none
 	rows   [][2]string
 }
 
@@ -80,6 +86,12 @@ func (b *bench) run(ctx context.Context) (err error) {
 
 	if b.profile != "" {
 		return b.takeProfile(ctx)
+	}
+	if b.soak > 0 {
+		return b.runSoak(ctx)
+	}
+	if b.rounds > 0 {
+		return b.compare(ctx)
 	}
 	var accepted []time.Duration
 	for i := range b.starts {
@@ -186,14 +198,14 @@ func (b *bench) print(w io.Writer) error {
 }
 
 // up starts a cluster on the named directory and returns how long it took until a Job was accepted there.
-func (b *bench) up(ctx context.Context, name string) (time.Duration, error) {
+func (b *bench) up(ctx context.Context, name string, flags ...string) (time.Duration, error) {
 	dir := filepath.Join(b.dir, name)
 	kubeconfig := filepath.Join(dir, "kubeconfig")
 	if err := os.Remove(kubeconfig); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return 0, fmt.Errorf("removing the old kubeconfig: %w", err)
 	}
 	var said bytes.Buffer
-	cmd := exec.Command(b.binary, "up", "--data-dir", dir)
+	cmd := exec.Command(b.binary, append([]string{"up", "--data-dir", dir}, flags...)...)
 	cmd.Stdout, cmd.Stderr = &said, &said
 	begin := time.Now()
 	if err := cmd.Start(); err != nil {
@@ -271,7 +283,7 @@ func (b *bench) runJobs(ctx context.Context, name string, n, atOnce int, took *[
 				mu.Lock()
 				begun[name] = time.Now()
 				mu.Unlock()
-				if _, err := jobs.Create(ctx, labelled(job(name), name), metav1.CreateOptions{}); err != nil {
+				if _, err := jobs.Create(ctx, b.owned(labelled(job(name), name)), metav1.CreateOptions{}); err != nil {
 					select {
 					case failed <- fmt.Errorf("creating Job %s: %w", name, err):
 					default:

@@ -8,15 +8,20 @@ import (
 
 	admissionv1 "k8s.io/api/admission/v1"
 	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/kubernetes"
 
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/apis/volcano/scheduling"
 )
 
-// PodGroups returns the webhook for PodGroups of Volcano.
+// namespaceQueuePolicy names the policy that applies a namespace's queue annotation.
+const namespaceQueuePolicy = "podgroup-queue"
+
+// PodGroups returns the validating webhook for Volcano PodGroups.
 //
-// Differs: those that a controller makes are not asked about. The queue of a Job was looked at when the Job was made, and one that has
-// been closed since is waited for.
+// Differs: PodGroups that have a controller are not validated. A Job's queue was checked when the Job was created, and if it has
+// closed since, the PodGroup waits.
 func PodGroups(queues Queues) []Webhook {
 	return []Webhook{{
 		Name: "validatepodgroup.volcano.sh", Path: "/podgroups/validate",
@@ -43,22 +48,45 @@ func PodGroups(queues Queues) []Webhook {
 	}}
 }
 
-// Policies returns the rules for PodGroups and plain pods that the API server needs nobody for, so that the many that they are not
-// about cost nothing. schedulerName is that of the pods that are meant; "": volcano.
+// NamespaceQueue returns the webhook that applies a namespace's queue annotation where MutatingAdmissionPolicy is unavailable
+// (before Kubernetes 1.36).
+func NamespaceQueue(kube kubernetes.Interface) Webhook {
+	return Webhook{
+		Name: "mutatepodgroup.volcano.sh", Path: "/podgroups/mutate", Mutates: true, FallbackFor: namespaceQueuePolicy,
+		Group: scheduling.GroupVersion.Group, Version: scheduling.GroupVersion.Version, Resource: "podgroups",
+		Operations: []admissionv1.Operation{admissionv1.Create}, Condition: inDefaultQueue,
+		Answer: func(ctx context.Context, r *admissionv1.AdmissionRequest) (Answer, error) {
+			g, err := read[scheduling.PodGroup](r.Object.Raw, "PodGroup")
+			if err != nil || g.Spec.Queue != "" && g.Spec.Queue != batch.DefaultQueue {
+				return Answer{}, err
+			}
+			namespace, err := kube.CoreV1().Namespaces().Get(ctx, r.Namespace, metav1.GetOptions{})
+			if err != nil {
+				return Answer{}, fmt.Errorf("reading the queue annotation of namespace %q: %w", r.Namespace, err)
+			}
+			if name := namespace.Annotations[scheduling.QueueNameKey]; name != "" {
+				return Answer{Patch: []Operation{{Op: "add", Path: "/spec/queue", Value: name}}}, nil
+			}
+			return Answer{}, nil
+		},
+	}
+}
+
+const inDefaultQueue = "has(object.spec) && (!has(object.spec.queue) || object.spec.queue == '" + batch.DefaultQueue + "')"
+
+// Policies returns the rules for PodGroups and plain pods that the API server evaluates itself, without a webhook call.
+// schedulerName selects the pods; "" means volcano.
 func Policies(schedulerName string) []Policy {
 	if schedulerName == "" {
 		schedulerName = batch.DefaultSchedulerName
 	}
 	return []Policy{
 		{
-			Name: "podgroup-queue", Group: scheduling.GroupVersion.Group, Version: scheduling.GroupVersion.Version, Resource: "podgroups",
-			Conditions: []string{"has(object.spec) && (!has(object.spec.queue) || object.spec.queue == '" + batch.DefaultQueue + "')"},
-			// A PodGroup that a Job has made for a queue without limits is admitted already: in another queue it is not.
-			Patch: fmt.Sprintf("has(namespaceObject.metadata.annotations) && %[1]q in namespaceObject.metadata.annotations ? "+
-				"[JSONPatch{op: 'add', path: '/spec/queue', value: namespaceObject.metadata.annotations[%[1]q]}] + "+
-				"(has(object.status) && has(object.metadata.ownerReferences) && "+
-				"object.metadata.ownerReferences.exists(r, r.kind == 'Job' && r.apiVersion == %[2]q) ? [JSONPatch{op: 'remove', path: '/status'}] : []) : []",
-				scheduling.QueueNameKey, batch.GroupVersion.String()),
+			Name: namespaceQueuePolicy, Group: scheduling.GroupVersion.Group, Version: scheduling.GroupVersion.Version, Resource: "podgroups",
+			Conditions: []string{inDefaultQueue},
+			Patch: fmt.Sprintf("has(namespaceObject.metadata.annotations) && %[1]q in namespaceObject.metadata.annotations && "+
+				"namespaceObject.metadata.annotations[%[1]q] != '' ? "+
+				"[JSONPatch{op: 'add', path: '/spec/queue', value: namespaceObject.metadata.annotations[%[1]q]}] : []", scheduling.QueueNameKey),
 		},
 		{
 			Name: "pod-disruption", Version: "v1", Resource: "pods",
@@ -69,7 +97,7 @@ func Policies(schedulerName string) []Policy {
 			Rules: []admissionregistrationv1.Validation{
 				{
 					Expression: fmt.Sprintf("!(%q in object.metadata.annotations && %q in object.metadata.annotations)", batch.MinAvailableKey, batch.MaxUnavailableKey),
-					Message:    fmt.Sprintf("annotations %s and %s exclude each other", batch.MinAvailableKey, batch.MaxUnavailableKey),
+					Message:    fmt.Sprintf("not allow configure multiple annotations: %s and %s exclude each other", batch.MinAvailableKey, batch.MaxUnavailableKey),
 				},
 				disruptionRule(batch.MinAvailableKey), disruptionRule(batch.MaxUnavailableKey),
 			},
@@ -77,10 +105,10 @@ func Policies(schedulerName string) []Policy {
 	}
 }
 
-// disruptionRule says what an annotation about disruptions may be.
+// disruptionRule validates a disruption budget annotation. Clients match Volcano's wording in the messages.
 func disruptionRule(key string) admissionregistrationv1.Validation {
 	return admissionregistrationv1.Validation{
 		Expression: fmt.Sprintf("!(%[1]q in object.metadata.annotations) || object.metadata.annotations[%[1]q].matches('^([1-9][0-9]{0,8}|[1-9][0-9]?%%)$')", key),
-		Message:    fmt.Sprintf("annotation %s must be a positive integer, or a percentage between 1%% and 99%%", key),
+		Message:    fmt.Sprintf("annotation %s must be a positive integer, or a percentage which between 1%% ~ 99%%", key),
 	}
 }

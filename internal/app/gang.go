@@ -9,6 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/utils/clock"
+	"k8s.io/utils/ptr"
 
 	"github.com/drover-dev/drover/internal/admission"
 	"github.com/drover-dev/drover/internal/apis/volcano/scheduling"
@@ -19,41 +20,51 @@ import (
 	"github.com/drover-dev/drover/internal/kubeclient/volcano/client"
 )
 
+// admitsGangs reports whether Drover admits PodGroups, rather than Volcano's scheduler.
+func admitsGangs(mode config.Gang) bool { return mode == config.GangNative || mode == config.GangNone }
+
+// addGang adds the gang, podgroup and queue controllers that cfg enables.
 func (c *Controllers) addGang(cfg config.Controllers, d volcanoDeps) error {
-	if (cfg.Gang == config.GangNone || d.native) && (cfg.Runs("vcjob") || cfg.Runs("podgroup")) { // who makes PodGroups, admits them
-		p, err := gang.NewGangController(d.native, d.vc, c.kinds, d.caches, d.recorder, clock.RealClock{}, c.log.With("controller", "gang"))
+	if admitsGangs(cfg.Gang) && (cfg.Runs("vcjob") || cfg.Runs("podgroup")) {
+		gangs := gang.Config{Native: d.native}
+		if d.native { // otherwise pods are scheduled one by one, and a Job may be larger than the cluster
+			gangs.Overcommit = ptr.Deref(cfg.GangOvercommit, config.DefaultGangOvercommit)
+		}
+		p, err := gang.New(gangs, d.kube, d.vc, c.kinds, d.caches, d.recorder, clock.RealClock{}, c.log.With("controller", "gang"))
 		if err := d.add("gang", kindsServed, p, err); err != nil {
 			return err
 		}
 	}
 	if cfg.Runs("podgroup") {
-		plain := podgroup.PlainPodConfig{Own: cfg.Gang == config.GangNone || d.native}
-		p, err := podgroup.NewPlainPodController(plain, d.kube, d.vc, c.kinds, d.caches, clock.RealClock{}, c.log.With("controller", "podgroup"))
+		plain := podgroup.Config{SchedulerName: cfg.SchedulerName}
+		p, err := podgroup.New(plain, d.kube, d.vc, c.kinds, d.caches, d.recorder, clock.RealClock{}, c.log.With("controller", "podgroup"))
 		if err := d.add("podgroup", kindsServed, p, err); err != nil {
 			return err
 		}
 	}
 	if cfg.Runs("queue") {
-		kinds := c.kinds
-		if cfg.Gang != config.GangNone && !d.native {
-			kinds = nil // its scheduler says what queues have
+		kubeCaches := c.kinds
+		if !admitsGangs(cfg.Gang) {
+			kubeCaches = nil // Volcano's scheduler writes status.allocated
 		}
-		p, err := queue.NewQueueController(d.vc, kinds, d.caches, d.recorder, clock.RealClock{}, c.log.With("controller", "queue"))
-		if err := d.add("queue", kindsServed, p, err); err != nil {
-			return err
-		}
+		p, err := queue.New(d.vc, kubeCaches, d.caches, d.recorder, clock.RealClock{}, c.log.With("controller", "queue"))
+		return d.add("queue", kindsServed, p, err)
 	}
 	return nil
 }
 
-// hooks returns the admission webhooks for Volcano resources.
+// hooks returns the admission webhooks for Volcano resources and plain pods.
 func (a *Admission) hooks(cfg config.Admission, kube kubernetes.Interface, vc *client.Client) []admission.Webhook {
-	return slices.Concat(admission.VCJobs(a.queueByName, kube, cfg.SchedulerName), admission.VolcanoQueues(allQueues(vc)), admission.PodGroups(a.queueByName),
-		admission.JobFlows(), admission.VCCronJobs())
+	hooks := slices.Concat(admission.VCJobs(a.queueByName, kube, cfg.SchedulerName), admission.VolcanoQueues(allQueues(vc)), admission.PodGroups(a.queueByName),
+		admission.JobFlows(), admission.VCCronJobs(), []admission.Webhook{admission.NamespaceQueue(kube)})
+	if admitsGangs(cfg.Gang) {
+		hooks = append(hooks, admission.PlainPods(kube, cfg.SchedulerName, clock.RealClock{}))
+	}
+	return hooks
 }
 
-// queueByName returns a queue, or nil, and how many others have it as their parent. One that the cache does not know may have been made a
-// moment before its first Job, by the same manifest for instance: the API server is asked.
+// queueByName returns a queue, or nil, and its number of children. On a cache miss it asks the API server, because one manifest
+// often creates a queue and its first Job.
 func (a *Admission) queueByName(ctx context.Context, name string) (q *scheduling.Queue, children int) {
 	for _, o := range a.queues.GetStore().List() {
 		switch other := o.(*scheduling.Queue); {
@@ -71,7 +82,7 @@ func (a *Admission) queueByName(ctx context.Context, name string) (q *scheduling
 	return q, children
 }
 
-// allQueues returns how the queues are read as they are at the moment.
+// allQueues returns a function that lists the queues from the API server.
 func allQueues(vc *client.Client) admission.AllQueues {
 	return func(ctx context.Context) ([]scheduling.Queue, error) {
 		list, err := vc.Queues().List(ctx, metav1.ListOptions{})

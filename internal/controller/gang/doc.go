@@ -1,4 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package gang admits PodGroups to their queues. The decisions are in core/gang.
+// Package gang admits Volcano PodGroups and writes their status when Volcano's scheduler does not (--gang=native or none).
+//
+// It has two loops. The admission pass (admit.go) decides on all PodGroups at once and only records its decisions in memory, so a
+// slow namespace cannot delay it. The PodGroup sync (sync.go) writes one PodGroup's decision, then ungates or evicts its pods. A
+// decision counts against the limits from the moment it is recorded, so neither cache lag nor a lost response admits too much.
 package gang

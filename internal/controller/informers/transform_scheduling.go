@@ -12,22 +12,39 @@ import (
 	resourcehelper "k8s.io/component-helpers/resource"
 
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
+	"github.com/drover-dev/drover/internal/core/gang"
 	"github.com/drover-dev/drover/internal/core/podstate"
 )
 
-// place keeps of a pod where it is, who places it and, until it has ended, what it requests in sum, in Spec.Resources.
+// place keeps the fields of a pod that gang admission reads. Spec.Resources holds the total requests and limits until it finishes.
 func (s *CacheTransformer) place(p *corev1.Pod) corev1.PodSpec {
 	spec := corev1.PodSpec{NodeName: s.texts.one(p.Spec.NodeName)}
 	if p.Spec.SchedulerName != corev1.DefaultSchedulerName {
 		spec.SchedulerName = s.texts.one(p.Spec.SchedulerName)
 	}
-	if !podstate.IsFinished(p) {
-		spec.Resources = s.requests.of(p)
+	if podstate.IsFinished(p) {
+		return spec
+	}
+	spec.Resources = s.requests.of(p)
+	spec.Priority, spec.PriorityClassName, spec.ActiveDeadlineSeconds = p.Spec.Priority, p.Spec.PriorityClassName, p.Spec.ActiveDeadlineSeconds
+	spec.SchedulingGates = p.Spec.SchedulingGates
+	if p.Spec.NodeName == "" && p.Annotations[batch.GroupNameKey] != "" && gang.JobOf(p) == nil {
+		spec.NodeSelector, spec.Affinity, spec.Tolerations = p.Spec.NodeSelector, p.Spec.Affinity, p.Spec.Tolerations
 	}
 	return spec
 }
 
-// unplaced keeps why a pod cannot be placed; nil: nobody says that it cannot.
+// slimNode keeps the labels, taints and allocatable resources of a node. Other objects pass through.
+func slimNode(obj any) (any, error) {
+	if node, ok := obj.(*corev1.Node); ok {
+		node.ManagedFields, node.Annotations = nil, nil
+		node.Spec = corev1.NodeSpec{Unschedulable: node.Spec.Unschedulable, Taints: node.Spec.Taints}
+		node.Status = corev1.NodeStatus{Allocatable: node.Status.Allocatable}
+	}
+	return obj, nil
+}
+
+// unplaced keeps the PodScheduled condition if it is False, and returns nil otherwise.
 func (s *CacheTransformer) unplaced(conditions []corev1.PodCondition) []corev1.PodCondition {
 	i := slices.IndexFunc(conditions, func(c corev1.PodCondition) bool {
 		return c.Type == corev1.PodScheduled && c.Status == corev1.ConditionFalse
@@ -42,24 +59,28 @@ func (s *CacheTransformer) unplaced(conditions []corev1.PodCondition) []corev1.P
 	}}
 }
 
-// groupAnnotation keeps the PodGroup of Volcano that a pod belongs to.
+// groupAnnotation keeps the PodGroup and task of a pod that belongs to a Volcano PodGroup.
 func (s *CacheTransformer) groupAnnotation(annotations map[string]string) map[string]string {
-	if name := annotations[batch.GroupNameKey]; name != "" {
-		return map[string]string{batch.GroupNameKey: s.texts.one(name)}
+	if annotations[batch.GroupNameKey] == "" {
+		return nil
 	}
-	return nil
+	kept := map[string]string{batch.GroupNameKey: s.texts.one(annotations[batch.GroupNameKey])}
+	if task := annotations[batch.TaskKey]; task != "" {
+		kept[batch.TaskKey] = s.texts.one(task)
+	}
+	return kept
 }
 
-// requests gives equal requests the same memory. It is safe for concurrent use. What it returns is never changed.
+// requests interns resource totals. It is safe for concurrent use, and its results must not be modified.
 type requests struct {
 	mu   sync.Mutex
 	seen map[string]*corev1.ResourceRequirements
 }
 
-// maxSeenRequests bounds how many are remembered; beyond it, remembering starts afresh.
+// maxSeenRequests is the size at which the table is cleared.
 const maxSeenRequests = 1 << 12
 
-// of returns what p requests in sum; nil: nothing.
+// of returns the total requests and limits of p, or nil if it has none.
 func (r *requests) of(p *corev1.Pod) *corev1.ResourceRequirements {
 	sum := resourcehelper.PodRequests(p, resourcehelper.PodResourcesOptions{})
 	if len(sum) == 0 {
@@ -68,6 +89,10 @@ func (r *requests) of(p *corev1.Pod) *corev1.ResourceRequirements {
 	names := make([]string, 0, len(sum))
 	for name, q := range sum {
 		names = append(names, string(name)+"="+strconv.FormatInt(q.MilliValue(), 10))
+	}
+	limits := resourcehelper.PodLimits(p, resourcehelper.PodResourcesOptions{})
+	for name, q := range limits {
+		names = append(names, string(name)+"<"+strconv.FormatInt(q.MilliValue(), 10))
 	}
 	slices.Sort(names)
 	key := strings.Join(names, ",")
@@ -79,6 +104,6 @@ func (r *requests) of(p *corev1.Pod) *corev1.ResourceRequirements {
 	if r.seen == nil || len(r.seen) >= maxSeenRequests {
 		r.seen = map[string]*corev1.ResourceRequirements{}
 	}
-	r.seen[key] = &corev1.ResourceRequirements{Requests: sum}
+	r.seen[key] = &corev1.ResourceRequirements{Requests: sum, Limits: limits}
 	return r.seen[key]
 }

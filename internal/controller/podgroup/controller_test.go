@@ -25,20 +25,14 @@ import (
 // plainWorld has one pod and the PodGroups that are made for it.
 type plainWorld struct {
 	pod    *corev1.Pod
+	owner  map[string]string
 	groups map[string]*scheduling.PodGroup
 }
 
 func (w *plainWorld) Pod(context.Context, string, string) (*corev1.Pod, error) { return w.pod, nil }
 
-func (w *plainWorld) Annotations(context.Context, string, *metav1.OwnerReference) (map[string]string, error) {
-	return nil, nil
-}
-
-func (w *plainWorld) Group(_ context.Context, _, name string) (*scheduling.PodGroup, error) {
-	if g := w.groups[name]; g != nil {
-		return g, nil
-	}
-	return nil, apierrors.NewNotFound(schema.GroupResource{Resource: "podgroups"}, name)
+func (w *plainWorld) OwnerAnnotations(context.Context, *corev1.Pod) (map[string]string, error) {
+	return w.owner, nil
 }
 
 func (w *plainWorld) CreateGroup(_ context.Context, g *scheduling.PodGroup) (*scheduling.PodGroup, error) {
@@ -49,7 +43,7 @@ func (w *plainWorld) CreateGroup(_ context.Context, g *scheduling.PodGroup) (*sc
 	return g, nil
 }
 
-func (w *plainWorld) UpdateGroup(_ context.Context, g *scheduling.PodGroup) (*scheduling.PodGroup, error) {
+func (w *plainWorld) PatchGroup(_ context.Context, _, g *scheduling.PodGroup) (*scheduling.PodGroup, error) {
 	w.groups[g.Name] = g
 	return g, nil
 }
@@ -65,8 +59,8 @@ func (w *plainWorld) Join(_ context.Context, p *corev1.Pod, group string) error 
 	return nil
 }
 
-// TestAPodGetsItsPodGroupBackThatWentWhileItsSetWasScaledUp once left the pod waiting for ever.
-func TestAPodGetsItsPodGroupBackThatWentWhileItsSetWasScaledUp(t *testing.T) {
+// TestDeletedPodGroupIsRecreatedForRemainingPods once left the pod waiting for ever.
+func TestDeletedPodGroupIsRecreatedForRemainingPods(t *testing.T) {
 	w := &plainWorld{groups: map[string]*scheduling.PodGroup{}, pod: &corev1.Pod{
 		ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "p", UID: "p", OwnerReferences: []metav1.OwnerReference{
 			*metav1.NewControllerRef(&appsv1.ReplicaSet{ObjectMeta: metav1.ObjectMeta{Name: "set", UID: "set"}}, appsv1.SchemeGroupVersion.WithKind("ReplicaSet")),
@@ -74,20 +68,20 @@ func TestAPodGetsItsPodGroupBackThatWentWhileItsSetWasScaledUp(t *testing.T) {
 		Spec: corev1.PodSpec{SchedulerName: batch.DefaultSchedulerName},
 	}}
 	clock := clocktesting.NewFakeClock(reconciletest.Start)
-	c := newPlainPodController(PlainPodConfig{}, w, clock, slog.New(slog.DiscardHandler))
+	c := &Controller{schedulerName: batch.DefaultSchedulerName, api: w, log: slog.New(slog.DiscardHandler)}
 	queue := &reconciletest.ManualQueue{Clock: clock, Due: map[string]time.Time{}, Tries: map[string]int{}}
 	c.queue = queue
 	c.pods = cache.NewIndexer(cache.MetaNamespaceKeyFunc, cache.Indexers{informers.PodsOfGroup: informers.PodsByGroup})
 	c.groups = cache.NewIndexer(cache.MetaNamespaceKeyFunc, cache.Indexers{})
 	quick := w.pod.DeepCopy()
-	if quick.Status.Phase = corev1.PodSucceeded; !c.concerns(quick) {
+	if quick.Status.Phase = corev1.PodSucceeded; !c.needsGroup(quick) {
 		t.Error("a pod that has ended before it was looked at gets no PodGroup")
 	}
 	work := func() {
 		t.Helper()
 		reconciletest.Must(t, c.pods.Update(w.pod))
 		c.podChanged(w.pod)
-		clock.Step(plainSettle)
+		clock.Step(recreateDelay)
 		for key, ok := queue.Pop(); ok; key, ok = queue.Pop() {
 			reconciletest.Must(t, c.syncPod(t.Context(), key))
 		}
@@ -105,5 +99,45 @@ func TestAPodGetsItsPodGroupBackThatWentWhileItsSetWasScaledUp(t *testing.T) {
 	work()
 	if w.groups["podgroup-set"] == nil {
 		t.Error("the pod is to be placed with a PodGroup that is gone")
+	}
+}
+
+func TestPodGroupOfAPlainPod(t *testing.T) {
+	type result struct {
+		group, cpu string
+		minMember  int32
+	}
+	for name, tc := range map[string]struct {
+		scheduler  string
+		pod, owner map[string]string
+		want       result
+	}{
+		"the configured scheduler name selects it": {scheduler: "mine", want: result{"podgroup-set", "0", 1}},
+		"volcano is then another scheduler":        {scheduler: "volcano"},
+		"the owner declares the minimum": {
+			scheduler: "mine", owner: map[string]string{scheduling.MinMemberKey: "3", scheduling.MinResourcesKey: `{"cpu":"2"}`}, want: result{"podgroup-set", "2", 3},
+		},
+		"the pod declares the minimum": {scheduler: "mine", pod: map[string]string{scheduling.MinMemberKey: "2"}, want: result{"podgroup-set", "0", 2}},
+		"the owner names a PodGroup":   {scheduler: "mine", owner: map[string]string{"scheduling.volcano.sh/group-name": "named"}, want: result{group: "named"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := &plainWorld{groups: map[string]*scheduling.PodGroup{}, owner: tc.owner, pod: &corev1.Pod{
+				ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "p", Annotations: tc.pod, OwnerReferences: []metav1.OwnerReference{{UID: "set", Controller: new(true)}}},
+				Spec:       corev1.PodSpec{SchedulerName: tc.scheduler},
+			}}
+			c := &Controller{
+				schedulerName: "mine", api: w, log: slog.New(slog.DiscardHandler),
+				pods: cache.NewIndexer(cache.MetaNamespaceKeyFunc, nil), groups: cache.NewIndexer(cache.MetaNamespaceKeyFunc, nil),
+			}
+			reconciletest.Must(t, c.pods.Add(w.pod))
+			reconciletest.Must(t, c.syncPod(t.Context(), "default/p"))
+			got := result{group: w.pod.Annotations[batch.GroupNameKey]}
+			for _, g := range w.groups {
+				got.cpu, got.minMember = g.Spec.MinResources.Cpu().String(), g.Spec.MinMember
+			}
+			if got != tc.want {
+				t.Errorf("got %+v, want %+v", got, tc.want)
+			}
+		})
 	}
 }

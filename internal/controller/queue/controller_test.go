@@ -29,10 +29,10 @@ import (
 	"github.com/drover-dev/drover/internal/controller/reconciletest"
 )
 
-// queueWorld is a QueueController and what it has written, in order.
+// queueWorld is a Controller and what it has written, in order.
 type queueWorld struct {
 	t       *testing.T
-	c       *QueueController
+	c       *Controller
 	clock   *clocktesting.FakeClock
 	version int
 	told    []string
@@ -43,7 +43,7 @@ type queueWorld struct {
 func newQueueWorld(t *testing.T) *queueWorld {
 	t.Helper()
 	w := &queueWorld{t: t, clock: clocktesting.NewFakeClock(reconciletest.Start), version: 10, fail: map[string]bool{}, ahead: map[string]*scheduling.Queue{}}
-	w.c = newQueueController(w, w, w.clock, slog.New(slog.DiscardHandler))
+	w.c = &Controller{api: w, events: w, log: slog.New(slog.DiscardHandler)}
 	w.c.queue = &reconciletest.ManualQueue{Clock: w.clock, Due: map[string]time.Time{}, Tries: map[string]int{}}
 	w.c.queues = cache.NewIndexer(cache.MetaNamespaceKeyFunc, cache.Indexers{})
 	w.c.groups = cache.NewIndexer(cache.MetaNamespaceKeyFunc, informers.GroupIndexers)
@@ -87,7 +87,7 @@ func (w *queueWorld) change(name string, change func(q *scheduling.Queue)) *sche
 	return w.put(q)
 }
 
-// Queue implements queueAPI.
+// Queue implements api.
 func (w *queueWorld) Queue(_ context.Context, name string) (*scheduling.Queue, error) {
 	if q := w.ahead[name]; q != nil {
 		return q, nil
@@ -98,7 +98,7 @@ func (w *queueWorld) Queue(_ context.Context, name string) (*scheduling.Queue, e
 	return nil, apierrors.NewNotFound(scheduling.GroupVersion.WithResource("queues").GroupResource(), name)
 }
 
-// PatchQueue implements queueAPI.
+// PatchQueue implements api.
 func (w *queueWorld) PatchQueue(_ context.Context, q *scheduling.Queue, text []byte) (*scheduling.Queue, error) {
 	var patch scheduling.Queue
 	reconciletest.Must(w.t, json.Unmarshal(text, &patch))
@@ -116,7 +116,7 @@ func (w *queueWorld) PatchQueue(_ context.Context, q *scheduling.Queue, text []b
 	}), nil
 }
 
-// ApplyQueueStatus implements queueAPI.
+// ApplyQueueStatus implements api.
 func (w *queueWorld) ApplyQueueStatus(_ context.Context, name string, text []byte) (*scheduling.Queue, error) {
 	var patch scheduling.Queue
 	reconciletest.Must(w.t, json.Unmarshal(text, &patch))
@@ -133,7 +133,7 @@ func (w *queueWorld) ApplyQueueStatus(_ context.Context, name string, text []byt
 	return w.change(name, func(q *scheduling.Queue) { q.Status = patch.Status }), nil
 }
 
-// DeleteCommand implements queueAPI.
+// DeleteCommand implements api.
 func (w *queueWorld) DeleteCommand(_ context.Context, c *bus.Command) error {
 	if err := w.say("delete", "%s", c.Name); err != nil {
 		return err
@@ -147,7 +147,7 @@ func (w *queueWorld) command(name, action, queue string) {
 		TargetObject: &metav1.OwnerReference{APIVersion: scheduling.GroupVersion.String(), Kind: "Queue", Name: queue},
 	}
 	reconciletest.Must(w.t, w.c.commands.Add(c))
-	w.c.commandAdded(c)
+	w.c.commandChanged(c)
 }
 
 func (w *queueWorld) group(name string, phase scheduling.PodGroupPhase) {
@@ -223,7 +223,7 @@ func TestACommandOutlivesAWriteThatFails(t *testing.T) {
 	w.expect(time.Second, "delete x")
 }
 
-func TestCountsAreWrittenNowAndThen(t *testing.T) {
+func TestCountsAreCoalescedForAtMostOneSecond(t *testing.T) {
 	w := newQueueWorld(t)
 	w.put(&scheduling.Queue{ObjectMeta: metav1.ObjectMeta{Name: "q"}, Spec: scheduling.QueueSpec{Parent: "root"}})
 	w.expect(5*time.Second, "status q Open pending=0 running=0")
@@ -231,10 +231,11 @@ func TestCountsAreWrittenNowAndThen(t *testing.T) {
 		w.group(fmt.Sprint("g", i), scheduling.GroupPending)
 	}
 	w.expect(time.Second, "status q Open pending=1000 running=0")
+	w.expect(time.Minute)
 	w.group("g0", scheduling.GroupRunning)
 	w.expect(500 * time.Millisecond)
 	w.group("g1", scheduling.GroupRunning)
-	w.expect(5*time.Second, "status q Open pending=998 running=2")
+	w.expect(500*time.Millisecond, "status q Open pending=998 running=2")
 	w.expect(time.Hour)
 }
 
@@ -282,8 +283,9 @@ func TestQueuesSayWhatTheirPodsHaveAndNotWithEachPod(t *testing.T) {
 		w.clock.Step(20 * time.Millisecond)
 	}
 	w.expect(time.Second, "status q Open pending=0 running=1 has 1500m CPUs in 3 pods", "status up Open pending=0 running=0 has 1500m CPUs in 3 pods")
+	w.expect(time.Minute)
 	w.pod("p97", "n", corev1.PodFailed)
-	w.expect(500 * time.Millisecond) // numbers were written a moment ago
+	w.expect(500 * time.Millisecond)
 	w.expect(time.Minute, "status q Open pending=0 running=1 has 1 CPUs in 2 pods", "status up Open pending=0 running=0 has 1 CPUs in 2 pods")
 
 	o, _, err := w.c.groups.GetByKey("default/g")

@@ -13,11 +13,11 @@ import (
 
 // The metrics of Volcano's queue controller, by the same names and with the same labels.
 var (
-	queueInqueue   = queueGauge("inqueue", "PodGroups of a queue whose pods may be placed")
-	queuePending   = queueGauge("pending", "PodGroups of a queue that wait for room")
-	queueRunning   = queueGauge("running", "PodGroups of a queue that run")
-	queueUnknown   = queueGauge("unknown", "PodGroups of a queue of which some pods run and others cannot be placed")
-	queueCompleted = queueGauge("completed", "PodGroups of a queue that have ended")
+	queueInqueue   = queueGauge("inqueue", "Number of Inqueue PodGroups in the queue")
+	queuePending   = queueGauge("pending", "Number of Pending PodGroups in the queue")
+	queueRunning   = queueGauge("running", "Number of Running PodGroups in the queue")
+	queueUnknown   = queueGauge("unknown", "Number of Unknown PodGroups in the queue")
+	queueCompleted = queueGauge("completed", "Number of Completed PodGroups in the queue")
 )
 
 func queueGauge(phase, help string) *metrics.GaugeVec {
@@ -30,7 +30,7 @@ var registerQueueMetrics = sync.OnceFunc(func() {
 	legacyregistry.MustRegister(queueInqueue, queuePending, queueRunning, queueUnknown, queueCompleted)
 })
 
-// measureQueue tells how many PodGroups a queue has.
+// measureQueue records how many PodGroups a queue has.
 func measureQueue(name string, n queue.Counts) {
 	queueInqueue.WithLabelValues(name).Set(float64(n.Inqueue))
 	queuePending.WithLabelValues(name).Set(float64(n.Pending))

@@ -17,8 +17,8 @@ var begin = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
 // group returns a PodGroup of queue "q" that came that many seconds after the first.
 func group(key string, second int, cpus int64, changes ...func(*Group)) Group {
-	g := Group{Key: key, Queue: "q", Created: begin.Add(time.Duration(second) * time.Second), Min: Share{1, cpu(cpus)}}
-	g.Wish.All = g.Min
+	g := Group{Key: key, Name: key, Queue: "q", Created: begin.Add(time.Duration(second) * time.Second), Min: Share{1, cpu(cpus)}}
+	g.Pods = PodSets{{Count: 1, Usage: g.Min.Amounts}}
 	for _, change := range changes {
 		change(&g)
 	}
@@ -33,44 +33,69 @@ func priority(n int32) func(*Group) { return func(g *Group) { g.Priority = n } }
 
 func in(queue string) func(*Group) { return func(g *Group) { g.Queue = queue } }
 
-func full(pods int32, cpus int64) func(*Group) {
-	return func(g *Group) { g.Wish.All = Share{pods, cpu(cpus)} }
+// extra adds pods beyond the minimum, of that many CPUs each.
+func extra(pods int32, cpus int64) func(*Group) {
+	return func(g *Group) { g.Pods = append(g.Pods, PodSet{Count: pods, Usage: cpu(cpus)}) }
 }
+
+// keyed is a verdict that grants or waits.
+type keyed struct {
+	Key   string
+	Grant *Share
+	Waits string
+}
+
+// admit returns the verdicts of queues alone, in admission order.
+func admit(queues []Queue, groups []Group) (all []keyed) {
+	tree := newQueueTree(queues)
+	verdicts := map[string]Verdict{}
+	for i, v := range Admit(Limits{Queues: queues}, groups) {
+		verdicts[groups[i].Key] = v
+	}
+	for _, g := range slices.SortedFunc(slices.Values(groups), func(x, y Group) int { return tree.compare(&x, &y) }) {
+		if v := verdicts[g.Key]; v.Grant != nil || v.Waits != "" {
+			all = append(all, keyed{g.Key, v.Grant, v.Waits})
+		}
+	}
+	return all
+}
+
+func gpus(n int64) func(*Group) { return func(g *Group) { g.Min.Amounts["gpu"] = n } }
 
 func TestAdmit(t *testing.T) {
 	ten := Queue{Name: "q", Capability: cpu(10)}
-	grant := func(key string, pods int32, cpus int64) Verdict {
-		return Verdict{Key: key, Grant: &Share{pods, cpu(cpus)}}
+	grant := func(key string, pods int32, cpus int64) keyed {
+		return keyed{Key: key, Grant: &Share{pods, cpu(cpus)}}
 	}
-	wait := func(key, text string) Verdict { return Verdict{Key: key, Waits: text} }
+	wait := func(key, text string) keyed { return keyed{Key: key, Waits: text} }
 	behind := `waits in queue "q" behind others that came earlier or have a higher priority`
 	for name, tc := range map[string]struct {
 		queues []Queue
 		groups []Group
-		want   []Verdict
+		want   []keyed
 	}{
 		"the eldest come first, until the queue is full": {
 			[]Queue{ten},
 			[]Group{group("c", 3, 4), group("a", 1, 4), group("b", 2, 4)},
-			[]Verdict{grant("a", 1, 4), grant("b", 1, 4), wait("c", `needs 4 CPUs at once, and queue "q" has 2 of 10 left; waiting for a and b`)},
+			[]keyed{grant("a", 1, 4), grant("b", 1, 4), wait("c", `needs 4 CPUs at once, and queue "q" has 2 of 10 left; waiting for a and b`)},
 		},
 		"a higher priority comes before age": {
 			[]Queue{ten},
 			[]Group{group("a", 1, 8), group("b", 2, 8, priority(5))},
-			[]Verdict{grant("b", 1, 8), wait("a", `needs 8 CPUs at once, and queue "q" has 2 of 10 left; waiting for b`)},
+			[]keyed{grant("b", 1, 8), wait("a", `needs 8 CPUs at once, and queue "q" has 2 of 10 left; waiting for b`)},
 		},
 		"a small one does not pass a large one that it would keep waiting": {
 			[]Queue{ten},
 			[]Group{group("runs", 0, 5, admitted), group("large", 1, 8), group("small", 2, 1, priority(0))},
-			[]Verdict{wait("large", `needs 8 CPUs at once, and queue "q" has 5 of 10 left; waiting for runs`), wait("small", behind)},
+			[]keyed{wait("large", `needs 8 CPUs at once, and queue "q" has 5 of 10 left; waiting for runs`), wait("small", behind)},
 		},
 		"a small one passes where it keeps nobody waiting": {
 			[]Queue{{Name: "q", Capability: Amounts{corev1.ResourceCPU: 10_000, "gpu": 2}}},
 			[]Group{
-				group("runs", 0, 0, admitted, func(g *Group) { g.Granted.Amounts = Amounts{"gpu": 2} }),
+				group("runs", 0, 0, gpus(2), admitted),
 				group("large", 1, 4, func(g *Group) { g.Min.Amounts["gpu"] = 1 }), group("small", 2, 6), group("smaller", 3, 1),
 			},
-			[]Verdict{
+			[]keyed{
 				wait("large", `needs 1 gpu at once, and queue "q" has 0 of 2 left; waiting for runs`), grant("small", 1, 6),
 				wait("smaller", behind),
 			},
@@ -78,67 +103,67 @@ func TestAdmit(t *testing.T) {
 		"in a queue that is strict nothing passes": {
 			[]Queue{{Name: "q", Strict: true, Capability: Amounts{"gpu": 1}}},
 			[]Group{
-				group("runs", 0, 0, admitted, func(g *Group) { g.Granted.Amounts = Amounts{"gpu": 1} }),
+				group("runs", 0, 0, gpus(1), admitted),
 				group("large", 1, 0, func(g *Group) { g.Min.Amounts = Amounts{"gpu": 1} }), group("small", 2, 6),
 			},
-			[]Verdict{wait("large", `needs 1 gpu at once, and queue "q" has 0 of 1 left; waiting for runs`), wait("small", behind)},
+			[]keyed{wait("large", `needs 1 gpu at once, and queue "q" has 0 of 1 left; waiting for runs`), wait("small", behind)},
 		},
 		"what can never fit holds nobody up": {
 			[]Queue{ten},
 			[]Group{group("huge", 1, 11), group("small", 2, 1)},
-			[]Verdict{wait("huge", `needs 11 CPUs at once, and queue "q" may never have more than 10 CPUs: raise its capability or ask for less`), grant("small", 1, 1)},
+			[]keyed{wait("huge", `needs 11 CPUs at once, and queue "q" may never have more than 10 CPUs: raise its capability or request less`), grant("small", 1, 1)},
 		},
 		"nothing is limited that a capability does not name": {
 			[]Queue{{Name: "q", Capability: Amounts{"gpu": 1}}},
 			[]Group{group("a", 1, 1000)},
-			[]Verdict{grant("a", 1, 1000)},
+			[]keyed{grant("a", 1, 1000)},
 		},
 		"the queue above limits those below it together, the one of higher priority first": {
 			[]Queue{{Name: "top", Capability: cpu(10)}, {Name: "q", Parent: "top"}, {Name: "r", Parent: "top", Priority: 1}},
 			[]Group{group("a", 1, 6), group("b", 2, 6, in("r"))},
-			[]Verdict{grant("b", 1, 6), wait("a", `needs 6 CPUs at once, and queue "top" has 4 of 10 left; waiting for b`)},
+			[]keyed{grant("b", 1, 6), wait("a", `needs 6 CPUs at once, and queue "top" has 4 of 10 left; waiting for b`)},
 		},
 		"a closed queue admits nothing": {
 			[]Queue{{Name: "q", Closed: true}},
 			[]Group{group("a", 1, 1), group("b", 2, 1, in("r"))},
-			[]Verdict{wait("a", `queue "q" is closed, and takes nothing until it is opened`), wait("b", `queue "r" does not exist`)},
+			[]keyed{wait("a", `queue "q" is closed`), wait("b", `queue "r" does not exist`)},
 		},
 		"pods beyond the minimum come after everybody's minimum": {
 			[]Queue{ten},
-			[]Group{group("a", 1, 2, full(9, 9)), group("b", 2, 2, full(3, 6)), group("c", 3, 2)},
-			[]Verdict{grant("a", 1, 2), grant("b", 3, 6), grant("c", 1, 2)},
+			[]Group{group("a", 1, 2, extra(1, 7)), group("b", 2, 2, extra(2, 2)), group("c", 3, 2)},
+			[]keyed{grant("a", 1, 2), grant("b", 3, 6), grant("c", 1, 2)},
 		},
 		"what is held for others is not given to pods beyond the minimum": {
 			[]Queue{ten},
-			[]Group{group("a", 1, 5, admitted, full(6, 6)), group("b", 2, 6)},
-			[]Verdict{wait("b", `needs 6 CPUs at once, and queue "q" has 5 of 10 left; waiting for a`)},
+			[]Group{group("a", 1, 5, admitted, extra(1, 1)), group("b", 2, 6)},
+			[]keyed{wait("b", `needs 6 CPUs at once, and queue "q" has 5 of 10 left; waiting for a`)},
 		},
 		"of the pods beyond the minimum as many come as there is room for": {
 			[]Queue{ten},
-			[]Group{group("a", 1, 2, full(7, 14), func(g *Group) { g.Wish.More = []Share{{4, cpu(1)}, {2, cpu(4)}} }), group("b", 2, 1)},
-			[]Verdict{grant("a", 5, 6), grant("b", 1, 1)},
+			[]Group{group("a", 1, 2, extra(4, 1), extra(2, 4)), group("b", 2, 1)},
+			[]keyed{grant("a", 5, 6), grant("b", 1, 1)},
 		},
 		"and more when there is room again": {
 			[]Queue{{Name: "q", Capability: cpu(11)}},
-			[]Group{group("a", 1, 2, admitted, full(7, 14), func(g *Group) { g.Wish.More, g.Granted = []Share{{4, cpu(1)}, {2, cpu(4)}}, Share{5, cpu(6)} })},
-			[]Verdict{grant("a", 6, 10)},
+			[]Group{group("a", 1, 2, admitted, extra(4, 1), extra(2, 4), func(g *Group) { g.Granted = Share{5, cpu(6)} })},
+			[]keyed{grant("a", 6, 10)},
 		},
 		"one that has grown since it was admitted gets the rest when there is room": {
 			[]Queue{ten},
 			[]Group{
-				group("a", 1, 5, admitted, func(g *Group) { g.Min, g.Wish = Share{7, cpu(7)}, Wish{All: Share{7, cpu(7)}} }),
+				group("a", 1, 5, admitted, func(g *Group) { g.Min = Share{7, cpu(7)} }),
 				group("b", 2, 2, admitted, func(g *Group) { g.Granted = Share{4, cpu(4)} }),
 			},
-			[]Verdict{grant("a", 7, 7), grant("b", 1, 2)},
+			[]keyed{grant("a", 7, 7), grant("b", 1, 2)},
 		},
 		"a queue above itself ends in itself": {
 			[]Queue{{Name: "q", Parent: "r", Capability: cpu(10)}, {Name: "r", Parent: "q"}},
 			[]Group{group("a", 1, 2)},
-			[]Verdict{grant("a", 1, 2)},
+			[]keyed{grant("a", 1, 2)},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if diff := cmp.Diff(tc.want, Admit(tc.queues, tc.groups)); diff != "" {
+			if diff := cmp.Diff(tc.want, admit(tc.queues, tc.groups)); diff != "" {
 				t.Errorf("verdicts (-want +got):\n%s", diff)
 			}
 		})
@@ -190,18 +215,9 @@ func (h *history) step(step int) {
 		h.made++
 		g := Group{
 			Key: fmt.Sprintf("g%d", h.made), Queue: []string{"a", "b", "c"}[h.rng.IntN(3)], Priority: int32(h.rng.IntN(2)),
-			Created: begin.Add(time.Duration(step) * time.Second), Min: Share{Pods: 1 + h.rng.Int32N(3), Amounts: h.amounts(14)},
+			Created: begin.Add(time.Duration(step) * time.Second), Min: Share{Pods: 1, Amounts: h.amounts(14)},
 		}
-		g.Wish.All = g.Min
-		if h.rng.IntN(3) == 0 {
-			more := Amounts{}
-			more.add(g.Min.Amounts, 2)
-			g.Wish.All = Share{Pods: 2 * g.Min.Pods, Amounts: more}
-			if h.rng.IntN(2) == 0 { // they come one by one
-				g.Min, g.Wish.More = Share{Pods: 1, Amounts: g.Min.Amounts}, []Share{{Pods: 1, Amounts: g.Min.Amounts}}
-				g.Wish.All.Pods = 2
-			}
-		}
+		g.Pods = PodSets{{Count: 1 + h.rng.Int32N(3)/2, Usage: g.Min.Amounts}}
 		h.groups = append(h.groups, g)
 	}
 	h.groups = slices.DeleteFunc(h.groups, func(g Group) bool { return g.Admitted && h.rng.IntN(6) == 0 })
@@ -212,16 +228,16 @@ func (h *history) step(step int) {
 		}
 	}
 	before := h.usage()
-	verdicts := Admit(h.queues, h.groups)
+	verdicts := admit(h.queues, h.groups)
 	h.apply(verdicts)
 	h.checkCapability(before)
 	h.checkStarvation()
-	if again := slices.DeleteFunc(Admit(h.queues, h.groups), func(v Verdict) bool { return v.Grant == nil }); len(again) > 0 {
+	if again := slices.DeleteFunc(admit(h.queues, h.groups), func(v keyed) bool { return v.Grant == nil }); len(again) > 0 {
 		h.t.Errorf("what was decided does not settle: %v is granted in a second pass", again)
 	}
 }
 
-func (h *history) apply(verdicts []Verdict) {
+func (h *history) apply(verdicts []keyed) {
 	for _, v := range verdicts {
 		i := slices.IndexFunc(h.groups, func(g Group) bool { return g.Key == v.Key })
 		if v.Grant != nil {
@@ -229,7 +245,7 @@ func (h *history) apply(verdicts []Verdict) {
 		}
 	}
 	for _, g := range h.groups {
-		if !g.Admitted && !slices.ContainsFunc(verdicts, func(v Verdict) bool { return v.Key == g.Key && v.Waits != "" }) {
+		if !g.Admitted && !slices.ContainsFunc(verdicts, func(v keyed) bool { return v.Key == g.Key && v.Waits != "" }) {
 			h.t.Errorf("%s waits and is told nothing", g.Key)
 		}
 	}
@@ -244,7 +260,7 @@ func (h *history) usage() map[string]Amounts {
 	for _, g := range h.groups {
 		if g.Admitted {
 			for _, name := range h.above(g.Queue) {
-				used[name].add(g.Granted.Amounts, 1)
+				used[name].Add(g.Granted.Amounts, 1)
 			}
 		}
 	}
@@ -277,10 +293,7 @@ func (h *history) checkCapability(before map[string]Amounts) {
 // checkStarvation holds that a PodGroup which waits is admitted as soon as all are gone that were there before it: admitted, or
 // waiting before it in the order. Only those of a higher priority that come later may add to them.
 func (h *history) checkStarvation() {
-	a := admission{queues: map[string]*room{}}
-	for _, q := range h.queues {
-		a.queues[q.Name] = &room{Queue: q}
-	}
+	tree := newQueueTree(h.queues)
 	for _, g := range h.groups {
 		if g.Admitted {
 			delete(h.ahead, g.Key)
@@ -297,14 +310,14 @@ func (h *history) checkStarvation() {
 		if h.ahead[g.Key] == nil {
 			h.ahead[g.Key] = []string{}
 			for _, other := range h.groups {
-				if other.Admitted || a.compare(other, g) < 0 {
+				if other.Admitted || tree.compare(&other, &g) < 0 {
 					h.ahead[g.Key] = append(h.ahead[g.Key], other.Key)
 				}
 			}
 		}
 		left := 0
 		for _, other := range h.groups {
-			if slices.Contains(h.ahead[g.Key], other.Key) || other.Key != g.Key && a.compare(other, g) < 0 {
+			if slices.Contains(h.ahead[g.Key], other.Key) || other.Key != g.Key && tree.compare(&other, &g) < 0 {
 				left++
 			}
 		}
@@ -334,7 +347,7 @@ func BenchmarkAdmitWhileTenThousandWait(b *testing.B) {
 		}
 	}
 	for b.Loop() {
-		if n := len(Admit(queues, groups)); n != 9975 {
+		if n := len(Admit(Limits{Queues: queues}, groups)); n != len(groups) {
 			b.Fatalf("%d verdicts", n)
 		}
 	}

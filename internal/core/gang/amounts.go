@@ -3,6 +3,7 @@
 package gang
 
 import (
+	"cmp"
 	"maps"
 	"math"
 	"slices"
@@ -13,17 +14,24 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 )
 
-// Amounts are quantities by resource: thousandths of a CPU, and whole units of everything else. nil is nothing of anything.
+// Amounts are quantities by resource: millicores for CPU, and whole units otherwise. A missing resource is 0.
 type Amounts map[corev1.ResourceName]int64
 
-// AmountsOf returns the quantities of list. What does not fit is cut to the largest that does.
+// AmountsOf converts list, clamping each quantity to the range from 0 to math.MaxInt64.
 func AmountsOf(list corev1.ResourceList) Amounts {
 	a := make(Amounts, len(list))
 	for name, q := range list {
+		scale := resource.Scale(0)
 		if isCPU(name) {
-			a[name] = q.MilliValue()
-		} else {
-			a[name] = q.Value()
+			scale = resource.Milli
+		}
+		switch value := q.AsApproximateFloat64() / math.Pow10(int(scale)); {
+		case value <= 0:
+			a[name] = 0
+		case value >= math.MaxInt64:
+			a[name] = math.MaxInt64
+		default:
+			a[name] = q.ScaledValue(scale)
 		}
 	}
 	return a
@@ -57,11 +65,50 @@ func isBytes(name corev1.ResourceName) bool {
 	return strings.HasSuffix(string(name), "memory") || strings.HasSuffix(string(name), "storage") || strings.Contains(string(name), corev1.ResourceHugePagesPrefix)
 }
 
-// add changes a by b, times times.
-func (a Amounts) add(b Amounts, times int64) {
-	for name, n := range b {
-		a[name] = saturated(a[name], n*times)
+// isQuotaOnly reports whether a resource name exists in quotas but not on nodes.
+func isQuotaOnly(name corev1.ResourceName) bool {
+	return baseName(name) != name || strings.HasPrefix(string(name), "limits.") || strings.HasPrefix(string(name), "count/")
+}
+
+// baseName resolves the aliases that quotas use: "requests.cpu" is "cpu" and "count/pods" is "pods".
+func baseName(name corev1.ResourceName) corev1.ResourceName {
+	if name == countPods {
+		return corev1.ResourcePods
 	}
+	return corev1.ResourceName(strings.TrimPrefix(string(name), corev1.DefaultResourceRequestsPrefix))
+}
+
+// Add adds b to a that many times; -1 subtracts it. Sums saturate.
+func (a Amounts) Add(b Amounts, times int64) {
+	for name, n := range b {
+		a[name] = saturated(a[name], product(n, times))
+	}
+}
+
+// atLeast returns the larger of a and b for each resource, in a new map.
+func (a Amounts) atLeast(b Amounts) Amounts {
+	larger := make(Amounts, len(a))
+	maps.Copy(larger, a)
+	for name, n := range b {
+		larger[name] = max(larger[name], n)
+	}
+	return larger
+}
+
+// atMost returns the smaller of a and b for each resource, in a new map.
+func (a Amounts) atMost(b Amounts) Amounts {
+	smaller := make(Amounts, len(a))
+	for name, n := range a {
+		smaller[name] = min(n, b[name])
+	}
+	return smaller
+}
+
+func product(n, times int64) int64 {
+	if times > 1 && n > math.MaxInt64/times {
+		return math.MaxInt64
+	}
+	return n * times
 }
 
 // saturated returns a + b, or the largest or smallest number where that does not fit.
@@ -75,7 +122,7 @@ func saturated(a, b int64) int64 {
 	return a + b
 }
 
-// beyond returns by how much a is more than b, where it is; nil: nowhere.
+// beyond returns by how much a exceeds b for each resource, or nil if it does not.
 func (a Amounts) beyond(b Amounts) Amounts {
 	var more Amounts
 	for name, n := range a {
@@ -91,19 +138,13 @@ func (a Amounts) beyond(b Amounts) Amounts {
 
 // names returns the resources of a in a fixed order: CPU, memory, then the others by name.
 func (a Amounts) names() []corev1.ResourceName {
-	rank := func(n corev1.ResourceName) string {
-		if n == corev1.ResourceCPU {
-			return "0"
-		}
-		if n == corev1.ResourceMemory {
-			return "1"
-		}
-		return "2" + string(n)
-	}
-	return slices.SortedFunc(maps.Keys(a), func(x, y corev1.ResourceName) int { return strings.Compare(rank(x), rank(y)) })
+	first := []corev1.ResourceName{corev1.ResourceMemory, corev1.ResourceCPU}
+	return slices.SortedFunc(maps.Keys(a), func(x, y corev1.ResourceName) int {
+		return cmp.Or(slices.Index(first, y)-slices.Index(first, x), cmp.Compare(x, y))
+	})
 }
 
-// words returns an amount for people: "3 CPUs", "4Gi of memory", "2 nvidia.com/gpu".
+// words formats an amount: "3 CPUs", "4Gi of memory", "2 nvidia.com/gpu".
 func words(name corev1.ResourceName, n int64) string {
 	switch {
 	case name == corev1.ResourceCPU && n == 1000:
@@ -124,6 +165,9 @@ func words(name corev1.ResourceName, n int64) string {
 func number(name corev1.ResourceName, n int64) string {
 	if isCPU(name) {
 		return strconv.FormatFloat(float64(n)/1000, 'f', -1, 64)
+	}
+	if !isBytes(name) {
+		return strconv.FormatInt(n, 10)
 	}
 	q := quantity(name, n)
 	return q.String()

@@ -1,12 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package gang plays the part of Volcano's scheduler that comes before and after the placing of pods: which PodGroups their queues
-// have room for, and what is told of each PodGroup in its status. Where pods go is kube-scheduler's to decide.
+// Package gang decides which PodGroups are admitted and what their status is, in clusters without Volcano's scheduler.
+// kube-scheduler still chooses the nodes.
 //
-// A queue has room for what is within its own capability and those of all queues above it. PodGroups are admitted by the priority
-// of their queue, then their own, then their age. One that must wait keeps its place: what it needs is held for it, so that those
-// behind it pass only where they cannot keep it waiting any longer. So nothing starves behind smaller PodGroups, and what nobody in
-// front can use does not lie idle.
+// The invariant is that a gang gets its minimum or holds nothing, and that a queue never exceeds its capability. A minimum must fit
+// three limits at once: the queue and its ancestors, the ResourceQuotas of the namespace, and the capacity of the cluster.
 //
-// The package knows no client, clock or logger. Start reading at Admit, then Status.
+// The package uses no client, clock or logger. ForJob and ForPods describe a PodGroup as a Group, Admit decides on all Groups, and
+// Status reports the result.
 package gang

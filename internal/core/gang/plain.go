@@ -4,7 +4,10 @@ package gang
 
 import (
 	"cmp"
+	"encoding/json"
+	"fmt"
 	"maps"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -23,7 +26,7 @@ const (
 	TopologyTierKey = "volcano.sh/network-topology-highest-tier"
 )
 
-// PlainName returns the name of the PodGroup of a pod that no Job of Volcano has made: one for all pods of a controller.
+// PlainName returns the name of the PodGroup of a plain pod: one that no Volcano Job created. All pods of a controller share it.
 func PlainName(p *corev1.Pod) string {
 	if ref := metav1.GetControllerOfNoCopy(p); ref != nil {
 		return PlainNameOf(ref.UID)
@@ -34,32 +37,45 @@ func PlainName(p *corev1.Pod) string {
 // PlainNameOf returns the name of the PodGroup of the pods that the object of that UID controls.
 func PlainNameOf(uid types.UID) string { return scheduling.PlainGroupPrefix + string(uid) }
 
-// HasMembers reports whether a controller of pods may say in its annotations how many of them must be placed at once.
-func HasMembers(ref *metav1.OwnerReference) bool {
-	if ref == nil {
-		return false
-	}
-	switch ref.Kind {
-	case "ReplicaSet", "DaemonSet", "StatefulSet":
-		return ref.APIVersion == "apps/v1"
-	case "Job":
-		return ref.APIVersion == "batch/v1"
-	}
-	return false
+// GroupNameKey is the alternative to batch.GroupNameKey with which a pod or its owner names an existing PodGroup.
+const GroupNameKey = "scheduling.volcano.sh/group-name"
+
+// NamedGroup returns the PodGroup that p or its owner names, or "" if p needs a generated one. inherited is as in PlainGroup.
+func NamedGroup(p *corev1.Pod, inherited map[string]string) string {
+	return cmp.Or(p.Annotations[batch.GroupNameKey], p.Annotations[GroupNameKey], inherited[GroupNameKey])
 }
 
-// PlainGroup returns the PodGroup of p. inherited are the annotations of its controller, where they count; nil: they do not.
-//
-// Source: Volcano, as specified in section 5.5 of its behaviour.
-func PlainGroup(p *corev1.Pod, inherited map[string]string) *scheduling.PodGroup {
-	members := int32(1)
-	if n, err := strconv.ParseInt(inherited[scheduling.MinMemberKey], 10, 32); err == nil && n >= 0 {
-		members = int32(n)
+// MinMember returns the gang size that p's owner or p declares. It is 1 if the value is missing or invalid, or p has no controller
+// and so no other members.
+func MinMember(p *corev1.Pod, inherited map[string]string) int32 {
+	n, err := strconv.ParseInt(cmp.Or(inherited[scheduling.MinMemberKey], p.Annotations[scheduling.MinMemberKey]), 10, 32)
+	if err != nil || n < 0 || metav1.GetControllerOfNoCopy(p) == nil {
+		return 1
 	}
+	return int32(n)
+}
+
+// MinResources returns the minimum resources that p's owner or p declares, or nil.
+func MinResources(p *corev1.Pod, inherited map[string]string) (corev1.ResourceList, error) {
+	var list corev1.ResourceList
+	if text := cmp.Or(inherited[scheduling.MinResourcesKey], p.Annotations[scheduling.MinResourcesKey]); text != "" {
+		if err := json.Unmarshal([]byte(text), &list); err != nil {
+			return nil, fmt.Errorf(`annotation %s must be a JSON object such as {"cpu":"2","memory":"4Gi"}: %w`, scheduling.MinResourcesKey, err)
+		}
+	}
+	return list, nil
+}
+
+// PlainGroup returns the generated PodGroup of p. inherited holds the annotations of p's controller, and may be nil.
+func PlainGroup(p *corev1.Pod, inherited map[string]string) *scheduling.PodGroup {
+	members := MinMember(p, inherited)
 	least := corev1.ResourceList{}
 	AddTimes(least, Usage(&p.Spec), members)
+	if declared, err := MinResources(p, inherited); err == nil { // the controller reports an invalid value
+		maps.Copy(least, declared)
+	}
 	g := &scheduling.PodGroup{
-		ObjectMeta: metav1.ObjectMeta{Namespace: p.Namespace, Name: PlainName(p), OwnerReferences: p.OwnerReferences, Annotations: map[string]string{}, Labels: map[string]string{}},
+		ObjectMeta: metav1.ObjectMeta{Namespace: p.Namespace, Name: PlainName(p), OwnerReferences: ownersOf(p), Annotations: map[string]string{}, Labels: map[string]string{}},
 		Spec: scheduling.PodGroupSpec{
 			MinMember: members, MinResources: &least, PriorityClassName: p.Spec.PriorityClassName,
 			Queue: cmp.Or(p.Annotations[scheduling.QueueNameKey], batch.DefaultQueue), NetworkTopology: plainTopology(p),
@@ -83,6 +99,19 @@ func PlainGroup(p *corev1.Pod, inherited map[string]string) *scheduling.PodGroup
 		copyKey(g.Annotations, p.Annotations, batch.MaxUnavailableKey)
 	}
 	return g
+}
+
+// ownersOf returns the owner references of p for its PodGroup. Where the API server enforces it, blockOwnerDeletion needs an RBAC
+// permission on the owner, which Drover has only for built-in workloads.
+func ownersOf(p *corev1.Pod) []metav1.OwnerReference {
+	builtIn := []string{"v1/Pod", "v1/ReplicationController", "apps/v1/ReplicaSet", "apps/v1/StatefulSet", "apps/v1/DaemonSet", "batch/v1/Job"}
+	refs := slices.Clone(p.OwnerReferences)
+	for i, ref := range refs {
+		if !slices.Contains(builtIn, ref.APIVersion+"/"+ref.Kind) {
+			refs[i].BlockOwnerDeletion = nil
+		}
+	}
+	return refs
 }
 
 func copyKey(to, from map[string]string, key string) bool {
@@ -109,7 +138,7 @@ func plainTopology(p *corev1.Pod) *scheduling.NetworkTopologySpec {
 	return t
 }
 
-// UpdatedPlain returns what is to be stored in the place of have, so that it is as want; nil: it is. Its status stays.
+// UpdatedPlain returns have with the spec and metadata of want, or nil if nothing changes.
 func UpdatedPlain(have, want *scheduling.PodGroup) *scheduling.PodGroup {
 	next := have.DeepCopy()
 	next.Spec.MinMember, next.Spec.MinResources, next.Spec.PriorityClassName = want.Spec.MinMember, want.Spec.MinResources, want.Spec.PriorityClassName

@@ -3,6 +3,7 @@
 package gang
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -16,11 +17,18 @@ import (
 
 // Annotations of PodGroups.
 const (
-	// WantedKey is set by those who make the pods of a PodGroup: what all of them want, where that is more than the minimum.
+	// WantedKey holds the usage of all pods of a Volcano Job that has more than its minimum.
 	WantedKey = "drover.dev/wanted"
-	// GrantedKey is set when a PodGroup of a queue with a capability is admitted: what it may use. Without it there is no limit.
+	// GrantedKey holds the share of an admitted PodGroup. A Volcano Job without it has no limit.
 	GrantedKey = "drover.dev/granted"
 )
+
+// Wish is the value of WantedKey.
+type Wish struct {
+	All Share
+	// More lists the pods beyond the minimum in creation order, with the usage of one pod.
+	More []Share
+}
 
 // share is a Share as annotations have it. More are the pods of a Wish, with the resources of each.
 type share struct {
@@ -73,59 +81,31 @@ func Granted(g *scheduling.PodGroup) (Share, bool) {
 	return s.read(), ok
 }
 
-// GroupOf returns what counts of g; false: it has ended, and uses nothing.
-func GroupOf(g *scheduling.PodGroup, priority int32) (Group, bool) {
-	if g.Status.Phase == scheduling.GroupCompleted {
-		return Group{}, false
-	}
-	least := Share{Pods: g.Spec.MinMember}
-	if g.Spec.MinResources != nil {
-		least.Amounts = AmountsOf(*g.Spec.MinResources)
-	}
-	c := Group{
-		Key: g.Namespace + "/" + g.Name, Queue: g.Spec.Queue, Priority: priority, Created: g.CreationTimestamp.Time,
-		Min: least, Wish: Wish{All: least}, Admitted: IsAdmitted(g),
-	}
-	if owner := metav1.GetControllerOfNoCopy(g); owner != nil {
-		c.Name = g.Namespace + "/" + owner.Name
-	}
-	if wish, ok := WishOf(g); ok {
-		c.Wish = wish
-	}
-	if c.Admitted {
-		granted, ok := Granted(g)
-		if !ok {
-			granted = c.Wish.All // nobody holds it back
-		}
-		c.Granted = granted
-	}
-	return c, true
-}
-
-// IsAdmitted reports whether pods of g may be made.
+// IsAdmitted reports whether pods of g may start.
 func IsAdmitted(g *scheduling.PodGroup) bool {
 	return g.Status.Phase != "" && g.Status.Phase != scheduling.GroupPending
 }
 
-// IsPlaced reports whether as many pods of g were placed as must be placed at once.
+// IsPlaced reports whether the minimum of g has been scheduled.
 func IsPlaced(g *scheduling.PodGroup) bool {
 	return g.Status.Phase == scheduling.GroupRunning || g.Status.Phase == scheduling.GroupUnknown || g.Status.Phase == scheduling.GroupCompleted
 }
 
-// Members are the pods of a PodGroup. Those that are being deleted are not among them.
+// Members counts the pods of a PodGroup, except terminating ones.
 type Members struct {
-	Waiting   int32 // have no node yet
-	Placed    int32 // have one, and do not run yet
+	Waiting   int32 // without a node
+	Placed    int32 // on a node but not running yet
 	Running   int32
 	Succeeded int32
 	Failed    int32
-	// Loose says that no Job of Volcano has made them: it would know whether those that have failed are to be made anew.
+	// Loose is true for plain pods. No Volcano Job decides whether to restart those that failed.
 	Loose bool
-	// Together says that the scheduler places those that must be there at once or not at all. Until they have all been seen, what it
-	// said of some of them is out of date, and the PodGroup is not Unknown.
+	// Together is true if the minimum is bound atomically. Seeing only part of it bound is then cache lag, not the phase Unknown.
 	Together bool
-	// Unplaceable is why the scheduler cannot place some of those that wait; "": it has not said so.
+	// Unplaceable says why waiting pods cannot be scheduled, if that is known.
 	Unplaceable string
+	// Reason replaces ReasonNotEnoughResources for a group that is not admitted.
+	Reason string
 }
 
 // Reasons of conditions, as Volcano's users know them.
@@ -148,33 +128,31 @@ func IsPreempted(g *scheduling.PodGroup) bool {
 	return g != nil && !IsAdmitted(g) && g.Annotations[PreemptedByKey] != ""
 }
 
-// Status returns how g fares. waits is why it is not admitted; "": it is, or is to be. A status that says the same as the present
-// one is equal to it.
+// Status returns the status of g. waits says why g is not admitted, and is empty if it is. Timestamps change only with their
+// condition, so an unchanged status compares equal.
 //
 //	Pending ─► Inqueue ─► Running ─► Completed
 //	               ▲         │
 //	               └─ Unknown ◄┘   some run, and others cannot be placed
-//
-// Source: Volcano, as specified in section 0 of its behaviour.
 func Status(g *scheduling.PodGroup, waits string, m Members, now time.Time) scheduling.PodGroupStatus {
 	s := *g.Status.DeepCopy()
 	s.Running, s.Succeeded, s.Failed = m.Running, m.Succeeded, m.Failed
 	there := m.Placed + m.Running + m.Succeeded
 	active := m.Waiting + m.Placed + m.Running
 	if wish, ok := WishOf(g); ok && m.Succeeded+m.Failed < wish.All.Pods {
-		active++ // others are still to be made
+		active++ // more pods are still to be created
 	}
 	switch {
 	case waits != "":
 		s.Phase = scheduling.GroupPending
-		setCondition(&s, scheduling.GroupUnschedulable, ReasonNotEnoughResources, waits, now)
+		setCondition(&s, scheduling.GroupUnschedulable, cmp.Or(m.Reason, ReasonNotEnoughResources), waits, now)
 	case there > 0 && there >= g.Spec.MinMember && active == 0, m.Loose && m.Failed > 0 && m.Succeeded+m.Failed >= g.Spec.MinMember && active == 0:
 		s.Phase = scheduling.GroupCompleted
 		clearUnschedulable(&s, now)
 	case there > 0 && there >= g.Spec.MinMember:
 		s.Phase = scheduling.GroupRunning
 		if m.Unplaceable == "" || g.Spec.MinMember > 0 {
-			setCondition(&s, scheduling.GroupScheduled, ReasonScheduled, fmt.Sprintf("as many pods are placed as must be at once: %d", g.Spec.MinMember), now)
+			setCondition(&s, scheduling.GroupScheduled, ReasonScheduled, fmt.Sprintf("the minimum number of pods is scheduled: %d", g.Spec.MinMember), now)
 		}
 	case m.Placed+m.Running > 0 && m.Unplaceable != "" && (!m.Together || s.Phase != scheduling.GroupInqueue):
 		s.Phase = scheduling.GroupUnknown
@@ -182,7 +160,7 @@ func Status(g *scheduling.PodGroup, waits string, m Members, now time.Time) sche
 	case m.Unplaceable != "":
 		s.Phase = scheduling.GroupInqueue
 		setCondition(&s, scheduling.GroupUnschedulable, ReasonNotEnoughResources, m.Unplaceable, now)
-	case s.Phase == "" || s.Phase == scheduling.GroupPending:
+	case s.Phase == "" || s.Phase == scheduling.GroupPending || s.Phase == scheduling.GroupInqueue, s.Phase == scheduling.GroupCompleted && m.Waiting > 0:
 		s.Phase = scheduling.GroupInqueue
 		clearUnschedulable(&s, now)
 	}
@@ -206,7 +184,7 @@ func setCondition(s *scheduling.PodGroupStatus, kind scheduling.PodGroupConditio
 	s.Conditions = append(s.Conditions, next)
 }
 
-// clearUnschedulable says that nothing is in the way any more.
+// clearUnschedulable sets the Unschedulable condition to False.
 func clearUnschedulable(s *scheduling.PodGroupStatus, now time.Time) {
 	for i := range s.Conditions {
 		if c := &s.Conditions[i]; c.Type == scheduling.GroupUnschedulable && c.Status == corev1.ConditionTrue {

@@ -22,7 +22,7 @@ func TestStatus(t *testing.T) {
 	unschedulable := func(status corev1.ConditionStatus, since metav1.Time, message string) scheduling.PodGroupCondition {
 		return condition(scheduling.GroupUnschedulable, status, since, ReasonNotEnoughResources, message)
 	}
-	scheduled := condition(scheduling.GroupScheduled, corev1.ConditionTrue, at, ReasonScheduled, "as many pods are placed as must be at once: 2")
+	scheduled := condition(scheduling.GroupScheduled, corev1.ConditionTrue, at, ReasonScheduled, "the minimum number of pods is scheduled: 2")
 	for name, tc := range map[string]struct {
 		was   scheduling.PodGroupStatus
 		waits string
@@ -64,7 +64,7 @@ func TestStatus(t *testing.T) {
 			"",
 			Members{Running: 1, Waiting: 1, Unplaceable: "no CPU"},
 			scheduling.PodGroupStatus{Phase: scheduling.GroupUnknown, Running: 1, Conditions: []scheduling.PodGroupCondition{
-				condition(scheduling.GroupScheduled, corev1.ConditionFalse, at, ReasonScheduled, "as many pods are placed as must be at once: 2"), unschedulable(corev1.ConditionTrue, at, "no CPU"),
+				condition(scheduling.GroupScheduled, corev1.ConditionFalse, at, ReasonScheduled, "the minimum number of pods is scheduled: 2"), unschedulable(corev1.ConditionTrue, at, "no CPU"),
 			}},
 		},
 		"the first is seen of those that are placed at once": {
@@ -145,38 +145,5 @@ func TestAPodGroupIsNotCompletedWhilePodsAreStillToBeMade(t *testing.T) {
 		if got := Status(g, "", m, begin).Phase; got != want {
 			t.Errorf("with 3 pods in all and %+v it is %s, want %s", m, got, want)
 		}
-	}
-}
-
-func TestShortage(t *testing.T) {
-	two := []Node{{"a", Amounts{corev1.ResourceCPU: 2000, corev1.ResourceMemory: 1 << 30}}}
-	for name, tc := range map[string]struct {
-		need    Amounts
-		nodes   []Node
-		holders []Holder
-		want    string
-	}{
-		"one node": {
-			Amounts{corev1.ResourceCPU: 3000, "requests.cpu": 3000, "pods": 3, "count/pods": 3},
-			two,
-			[]Holder{{"ns/x", cpu(1)}, {"ns/y", cpu(2)}, {"ns/z", Amounts{"gpu": 1}}},
-			"needs 3 CPUs at once, the node has 2 free; waiting for ns/y and ns/x (the scheduler says: no)",
-		},
-		"several nodes": {
-			Amounts{corev1.ResourceMemory: 3 << 30},
-			append(two, Node{"b", Amounts{corev1.ResourceMemory: 1 << 29}}), nil,
-			"needs 3Gi of memory at once, the 2 nodes have 1536Mi free, one of them at most 1Gi (the scheduler says: no)",
-		},
-		"a device that no node has": {
-			Amounts{"nvidia.com/gpu": 1}, two, nil, "needs 1 nvidia.com/gpu at once, the node has 0 free (the scheduler says: no)",
-		},
-		"enough in sum":             {cpu(2), two, nil, "no"},
-		"no node takes pods at all": {cpu(2), nil, nil, "needs 2 CPUs at once, and no node takes pods (the scheduler says: no)"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			if got := Shortage(tc.need, tc.nodes, tc.holders, "no"); got != tc.want {
-				t.Errorf("got  %s\nwant %s", got, tc.want)
-			}
-		})
 	}
 }

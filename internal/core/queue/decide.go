@@ -1,17 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package queue decides the state of Volcano's queues: whether they take Jobs, by the Commands that people give and by the queues
-// above them.
+// Package queue validates Volcano queues and decides their state from Commands and from their parent.
 //
 //	"" ─► Open ◄────────────────┐
 //	        │ close             │ open
-//	        ├──► Closing ──► Closed
-//	        │    PodGroups are left, and are waited for
+//	        └──► Closing ──► Closed
+//	             until its last PodGroup is gone
 //
-// A queue that is closed closes those below it; these remember so, and open again with it. Everything follows from what the API
-// server holds, so nothing is lost when it is interrupted: a Command is deleted only when the state says that it was obeyed.
+// Closing a queue closes its descendants, which record that and reopen with it. A Command is deleted only after the state reflects
+// it, so an interrupted sync loses nothing.
 //
-// The package knows no client, clock or logger. Start reading at Decide.
+// The package uses no client, clock or logger. Start reading at Decide.
 package queue
 
 import (

@@ -12,5 +12,6 @@ func ForAdmission(q *scheduling.Queue) gang.Queue {
 	return gang.Queue{
 		Name: q.Name, Parent: q.Spec.Parent, Closed: !TakesJobs(q), Priority: q.Spec.Priority,
 		Strict: q.Spec.DequeueStrategy == scheduling.DequeueFIFO, Capability: gang.AmountsOf(q.Spec.Capability),
+		Preempts: q.Annotations[gang.PreemptionKey] == "true",
 	}
 }

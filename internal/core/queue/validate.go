@@ -17,6 +17,7 @@ import (
 
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/apis/volcano/scheduling"
+	"github.com/drover-dev/drover/internal/core/gang"
 )
 
 // maxDepth is how many queues may be one below the other, root not counted.
@@ -24,7 +25,7 @@ const maxDepth = 5
 
 // Default fills in what a new queue leaves out.
 //
-// Source: Volcano's webhook for new queues, as specified in section 1.9.5 of its behaviour.
+// Source: Volcano's webhook for new queues.
 func Default(q *scheduling.Queue) {
 	if q.Spec.Weight == 0 {
 		q.Spec.Weight = 1
@@ -41,7 +42,7 @@ func Default(q *scheduling.Queue) {
 // Validate returns everything that is wrong with a queue, new or changed; nil: nothing. old is what it was; nil: it is new. all are
 // the queues that there are; whether q is among them does not matter.
 //
-// Source: Volcano's webhook for queues, as specified in section 1.9.5 of its behaviour.
+// Source: Volcano's webhook for queues.
 // Differs: what a change does not touch is not checked again, and neither is the state, which only its controller writes: otherwise a
 // queue that is Closing could not be changed.
 func Validate(q, old *scheduling.Queue, all []scheduling.Queue) []string {
@@ -55,6 +56,9 @@ func Validate(q, old *scheduling.Queue, all []scheduling.Queue) []string {
 		}
 	}
 	v.know(q)
+	if value, set := q.Annotations[gang.PreemptionKey]; set && value != "true" && value != "false" {
+		v.add(`annotation %s must be "true" or "false", not %q`, gang.PreemptionKey, value)
+	}
 	if amounts {
 		v.amounts()
 	}
@@ -117,24 +121,24 @@ func amountsOf(q *scheduling.Queue) []corev1.ResourceList {
 	return []corev1.ResourceList{q.Spec.Capability, q.Spec.Deserved, q.Spec.Guarantee.Resource}
 }
 
-// amounts checks that what is guaranteed is deserved, and what is deserved may be used.
+// amounts checks guarantee <= deserved <= capability. Clients match "must be >= guarantee" and "must be <= capability".
 func (v *validator) amounts() {
 	s := &v.queue.Spec
-	v.within("guarantee", s.Guarantee.Resource, "deserved", s.Deserved, true)
-	v.within("deserved", s.Deserved, "capability", s.Capability, false)
-	v.within("guarantee", s.Guarantee.Resource, "capability", s.Capability, false)
+	for _, name := range slices.Sorted(maps.Keys(s.Guarantee.Resource)) {
+		guarantee := s.Guarantee.Resource[name]
+		if deserved, set := s.Deserved[name]; !set || deserved.Cmp(guarantee) < 0 {
+			v.add("queue `%s`: deserved[%s]=%s must be >= guarantee[%[2]s]=%[4]s", v.queue.Name, name, deserved.String(), guarantee.String())
+		}
+	}
+	v.withinCapability("deserved", s.Deserved)
+	v.withinCapability("guarantee", s.Guarantee.Resource)
 }
 
-// within checks that a is no more than b of any resource. needed says that b must name what a does.
-func (v *validator) within(nameA string, a corev1.ResourceList, nameB string, b corev1.ResourceList, needed bool) {
-	for _, name := range slices.Sorted(maps.Keys(a)) {
-		have := a[name]
-		limit, named := b[name]
-		switch {
-		case !named && needed:
-			v.add("queue `%s`: the %s of %s is %s, and it has no %s of that", v.queue.Name, nameA, name, have.String(), nameB)
-		case named && have.Cmp(limit) > 0:
-			v.add("queue `%s`: the %s of %s is %s, which is more than its %s of %s", v.queue.Name, nameA, name, have.String(), nameB, limit.String())
+func (v *validator) withinCapability(field string, list corev1.ResourceList) {
+	for _, name := range slices.Sorted(maps.Keys(list)) {
+		have := list[name]
+		if limit, set := v.queue.Spec.Capability[name]; set && have.Cmp(limit) > 0 {
+			v.add("queue `%s`: %s[%s]=%s must be <= capability[%[3]s]=%[5]s", v.queue.Name, field, name, have.String(), limit.String())
 		}
 	}
 }

@@ -48,10 +48,7 @@ func (t *turn) wanted() string {
 	if !t.o.Options.Own || all <= t.spec.MinAvailable {
 		return ""
 	}
-	atOnce := map[string]int32{}
-	for _, s := range t.minimum() {
-		atOnce[s.task.Name] += s.n
-	}
+	atOnce := t.minimumByTask()
 	sum := corev1.ResourceList{}
 	wish := gang.Wish{}
 	for i := range t.spec.Tasks {
@@ -169,8 +166,6 @@ type part struct {
 }
 
 // minimum returns the pods that must be placed together: those of tasks with a higher priority first.
-//
-// Source: Volcano, as specified in section 5.1.1 of its behaviour.
 //
 // Differs: tasks of equal priority are taken in their own order; in Volcano in any.
 func (t *turn) minimum() []part {

@@ -4,7 +4,6 @@ package vcjob
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/dustin/go-humanize/english"
 	corev1 "k8s.io/api/core/v1"
@@ -16,7 +15,7 @@ import (
 	"github.com/drover-dev/drover/internal/core/gang"
 )
 
-// NativeName returns the name of the PodGroup of Kubernetes for the present round of j. Each round has its own: what the scheduler
+// NativeName returns the name of the Kubernetes PodGroup for the present round of j. Each round has its own: what the scheduler
 // has found out about the last one says nothing about the next.
 func NativeName(j *batch.Job) string { return GroupName(j) + "-" + itoa(j.Status.Version) }
 
@@ -57,9 +56,15 @@ func (t *turn) priorityOf(task *batch.TaskSpec) string {
 	return name
 }
 
-// holdBack leaves out pods that may not be made yet: those beyond the minimum, until the scheduler has placed as many as must be placed at
-// once, and those for which the queue has no room. Otherwise it might place the wrong ones: all workers, say, and no master.
+// holdBack drops creations that must wait: those beyond the PodGroup's grant, and those beyond the minimum until the minimum is
+// scheduled. Otherwise the scheduler might bind the wrong pods, such as every worker and no master.
 func (t *turn) holdBack() {
+	if len(t.plan.Create) == 0 {
+		return
+	}
+	all := len(t.plan.Create)
+	t.keepGranted()
+	held := all - len(t.plan.Create)
 	there, placed := int32(0), int32(0)
 	t.eachPod(func(p *podView) {
 		if !p.going && !t.isVictim(p) {
@@ -69,17 +74,15 @@ func (t *turn) holdBack() {
 			}
 		}
 	})
-	room := t.roomInQueue()
 	if yes, _ := t.together(); yes && !gang.IsPlaced(t.o.Group) && placed < t.spec.MinAvailable && t.spec.MinAvailable >= sumOfMinima(t.spec) {
 		if most := int(max(0, t.spec.MinAvailable-there)); len(t.plan.Create) > most {
-			t.because("not made before %d are placed: %s", t.spec.MinAvailable, english.Plural(len(t.plan.Create)-most, "pod", ""))
+			t.because("not created until %d are scheduled: %s", t.spec.MinAvailable, english.Plural(len(t.plan.Create)-most, "pod", ""))
 			t.plan.Create = t.plan.Create[:most]
 		}
 	}
-	all := len(t.plan.Create)
-	t.plan.Create = slices.DeleteFunc(t.plan.Create, func(c Creation) bool { return !room.take(t.spec.Tasks[c.Task].Template.Spec) })
-	if held := all - len(t.plan.Create); held > 0 {
-		text := fmt.Sprintf("queue %q has no room yet for %s", t.spec.Queue, english.Plural(held, "pod", ""))
+	if held > 0 {
+		text := fmt.Sprintf("queue %q has no room yet for %s (limited by its capability, a ResourceQuota or the cluster's capacity)",
+			t.spec.Queue, english.Plural(held, "pod", ""))
 		if t.o.Refusal == "" {
 			t.waits("QueueFull", "%s", text)
 		} else {
@@ -88,55 +91,58 @@ func (t *turn) holdBack() {
 	}
 }
 
-// room is what the pods of a Job may still use.
-type room struct {
-	limited bool
-	left    gang.Amounts
-}
-
-// take reports whether there is room for one more pod, and if so has it used.
-func (r *room) take(spec corev1.PodSpec) bool {
-	if !r.limited {
-		return true
-	}
-	wanted := gang.AmountsOf(gang.Usage(&spec))
-	for name, n := range wanted {
-		if n > r.left[name] {
-			return false
-		}
-	}
-	for name, n := range wanted {
-		r.left[name] -= n
-	}
-	return true
-}
-
-// roomInQueue returns what is left of what the queue has granted. Pods that have ended use nothing any more: so a Job that is larger than
-// its queue goes on with the next ones.
-func (t *turn) roomInQueue() *room {
+// keepGranted keeps the creations that fit the PodGroup's grant, those of the minimum first. Finished pods use nothing, so a Job
+// that is larger than its queue continues with its next pods.
+func (t *turn) keepGranted() {
 	granted, limited := gang.Granted(t.o.Group)
-	r := &room{limited: limited, left: granted.Amounts}
-	if !limited {
-		return r
+	if !limited || !t.o.Options.Own {
+		return
 	}
-	for i := range t.tasks {
-		var each gang.Amounts
-		for _, p := range t.tasks[i].all {
-			if p.finished() || p.going || t.isVictim(p) {
-				continue
-			}
-			if each == nil {
-				each = gang.AmountsOf(gang.Usage(&t.tasks[i].spec.Template.Spec))
-			}
-			for name, n := range each {
-				r.left[name] -= n
+	left, minimum := granted.Amounts, t.minimumByTask()
+	usage, absent := make([]gang.Amounts, len(t.tasks)), make([]int32, len(t.tasks))
+	for i, task := range t.tasks {
+		usage[i], absent[i] = gang.AmountsOf(gang.Usage(&task.spec.Template.Spec)), minimum[task.spec.Name]
+		active := int64(0)
+		for _, p := range task.all {
+			if !p.going && !t.isVictim(p) {
+				absent[i]--
+				if !p.finished() {
+					active++
+				}
 			}
 		}
+		left.Add(usage[i], -active)
 	}
-	return r
+	var kept, extra []Creation
+	take := func(c Creation) {
+		for name, n := range usage[c.Task] {
+			if n > max(0, left[name]) {
+				return
+			}
+		}
+		left.Add(usage[c.Task], -1)
+		kept = append(kept, c)
+		absent[c.Task]--
+	}
+	for _, c := range t.plan.Create {
+		if absent[c.Task] > 0 {
+			take(c)
+		} else {
+			extra = append(extra, c)
+		}
+	}
+	if t.spec.MinAvailable >= sumOfMinima(t.spec) {
+		for i := range absent { // keep room for required pods that wait for a dependency or for their predecessor to terminate
+			left.Add(usage[i], -int64(max(0, absent[i])))
+		}
+	}
+	for _, c := range extra {
+		take(c)
+	}
+	t.plan.Create = kept
 }
 
-// placeTogether has the pods that are made join the PodGroup of Kubernetes, and that made or told how many must be placed at once,
+// placeTogether has the pods that are made join the Kubernetes PodGroup, and that made or told how many must be placed at once,
 // where any pod has no node yet.
 func (t *turn) placeTogether() {
 	yes, obstacle := t.together()
@@ -172,6 +178,8 @@ func (t *turn) placeTogether() {
 			Spec: schedulingv1beta1.PodGroupSpec{
 				SchedulingPolicy:  schedulingv1beta1.PodGroupSchedulingPolicy{Gang: &schedulingv1beta1.GangSchedulingPolicy{MinCount: count}},
 				PriorityClassName: t.commonPriority(),
+				// If kube-scheduler preempts for a pod outside Drover's queues, it must take the whole gang.
+				DisruptionMode: &schedulingv1beta1.DisruptionMode{All: &schedulingv1beta1.AllDisruptionMode{}},
 			},
 		}
 	case n.Spec.SchedulingPolicy.Gang != nil && n.Spec.SchedulingPolicy.Gang.MinCount != count:
@@ -191,7 +199,7 @@ func (t *turn) commonPriority() string {
 	return ""
 }
 
-// minCount returns how many pods of the PodGroup of Kubernetes must be placed at once. The scheduler counts neither pods that have
+// minCount returns how many pods of the Kubernetes PodGroup must be placed at once. The scheduler counts neither pods that have
 // ended nor those outside the PodGroup, and the pods of a task that waits for another do not come before that.
 func (t *turn) minCount() int32 {
 	coming, outside := int32(0), int32(0)
@@ -220,7 +228,7 @@ func (t *turn) minCount() int32 {
 	return max(1, min(t.spec.MinAvailable, coming)-outside)
 }
 
-// isMember reports whether p belongs to the PodGroup of Kubernetes for this round. Pods from before a Job had one do not.
+// isMember reports whether p belongs to the Kubernetes PodGroup for this round. Pods from before a Job had one do not.
 func (t *turn) isMember(p *podView) bool {
 	g := p.pod.Spec.SchedulingGroup
 	return g != nil && g.PodGroupName != nil && *g.PodGroupName == NativeName(t.job)

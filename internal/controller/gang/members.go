@@ -1,0 +1,63 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package gang
+
+import (
+	"cmp"
+
+	corev1 "k8s.io/api/core/v1"
+	schedulingv1beta1 "k8s.io/api/scheduling/v1beta1"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/drover-dev/drover/internal/apis/volcano/scheduling"
+	"github.com/drover-dev/drover/internal/controller/informers"
+	"github.com/drover-dev/drover/internal/core/gang"
+	"github.com/drover-dev/drover/internal/core/podstate"
+)
+
+// members counts the pods of g and finds out why some are not scheduled.
+func (c *Controller) members(g *scheduling.PodGroup, d *decision, pods []*corev1.Pod) gang.Members {
+	m := gang.Members{Loose: gang.JobOf(g) == nil, Reason: d.reason}
+	for _, p := range pods {
+		switch {
+		case p.DeletionTimestamp != nil && !podstate.IsFinished(p):
+		case p.Status.Phase == corev1.PodRunning:
+			m.Running++
+		case p.Status.Phase == corev1.PodSucceeded:
+			m.Succeeded++
+		case p.Status.Phase == corev1.PodFailed:
+			m.Failed++
+		case p.Spec.NodeName != "":
+			m.Placed++
+		default:
+			m.Waiting++
+			m.Unplaceable = max(m.Unplaceable, whyUnschedulable(p)) // any one, whatever the order of the pods
+		}
+	}
+	if m.Waiting > 0 && c.natives != nil {
+		for _, native := range indexed[schedulingv1beta1.PodGroup](c.natives, informers.NativesOfGroup, string(g.UID)) {
+			m.Together = true
+			if cond := meta.FindStatusCondition(native.Status.Conditions, schedulingv1beta1.PodGroupInitiallyScheduled); cond != nil && cond.Status == metav1.ConditionFalse {
+				m.Unplaceable = cmp.Or(cond.Message, cond.Reason)
+			}
+		}
+	}
+	if m.Unplaceable != "" && d.shortage != "" && m.Placed+m.Running == 0 {
+		m.Unplaceable = d.shortage + " (the scheduler says: " + m.Unplaceable + ")"
+	}
+	if m.Loose && (m.Waiting > 0 || gang.IsPlaced(g) && g.Status.Phase != scheduling.GroupCompleted) {
+		m.Unplaceable = cmp.Or(d.waits, d.incomplete, m.Unplaceable)
+	}
+	return m
+}
+
+// whyUnschedulable returns the scheduler's message for a pod that it could not schedule, or "".
+func whyUnschedulable(p *corev1.Pod) string {
+	for i := range p.Status.Conditions {
+		if c := &p.Status.Conditions[i]; c.Type == corev1.PodScheduled && c.Status == corev1.ConditionFalse && c.Reason != corev1.PodReasonSchedulingGated {
+			return cmp.Or(c.Message, c.Reason)
+		}
+	}
+	return ""
+}

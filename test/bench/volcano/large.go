@@ -23,15 +23,15 @@ import (
 
 const tasks = 4 // of the large Job
 
-// compareLarge runs one large Job of Volcano and an Indexed Job of as many pods in turn. The pods succeed as soon as somebody sees them.
+// compareLarge runs one large Volcano Job and an Indexed Job of as many pods in turn. The pods succeed as soon as somebody sees them.
 func (b *bench) compareLarge(ctx context.Context) error {
-	if err := b.up(ctx, "large"); err != nil {
+	if err := b.up(ctx); err != nil {
 		return err
 	}
-	if err := b.control(ctx, "--gang=none"); err != nil {
+	if err := b.control(ctx, b.binary, "--gang=none"); err != nil {
 		return err
 	}
-	end, err := b.finishPods(ctx)
+	end, err := b.finishPods(ctx, 0)
 	if err != nil {
 		return err
 	}
@@ -115,7 +115,7 @@ func (b *bench) runVolcano(ctx context.Context, name string) error {
 	}
 	jobs := b.kinds.Jobs(namespace)
 	if _, err := jobs.Create(ctx, j, metav1.CreateOptions{}); err != nil {
-		return fmt.Errorf("creating a Job of Volcano: %w", err)
+		return fmt.Errorf("creating a Volcano Job: %w", err)
 	}
 	return await(ctx, func(ctx context.Context) (bool, error) {
 		j, err := jobs.Get(ctx, name, metav1.GetOptions{})
@@ -138,8 +138,8 @@ func (b *bench) clear(ctx context.Context) error {
 	})
 }
 
-// finishPods plays the kubelet of the simulated nodes until end is called: pods there succeed at once, and go when they are deleted.
-func (b *bench) finishPods(ctx context.Context) (end func(), err error) {
+// finishPods plays the kubelet of the simulated nodes until end is called: pods there run for that long, then succeed.
+func (b *bench) finishPods(ctx context.Context, run time.Duration) (end func(), err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	factory := informers.NewSharedInformerFactoryWithOptions(b.kube, 0, informers.WithNamespace(namespace))
 	work := make(chan func(), 100_000)
@@ -153,9 +153,14 @@ func (b *bench) finishPods(ctx context.Context) (end func(), err error) {
 				_ = pods.Delete(ctx, p.Name, metav1.DeleteOptions{GracePeriodSeconds: new(int64)}) // or it has gone
 			}
 		case p.Status.Phase == corev1.PodPending:
+			set := func(phase corev1.PodPhase) { // a pod that has been deleted meanwhile needs no status
+				_, _ = pods.Patch(ctx, p.Name, types.MergePatchType, fmt.Appendf(nil, `{"status":{"phase":%q}}`, phase), metav1.PatchOptions{}, "status")
+			}
 			work <- func() {
-				// A pod that has been deleted meanwhile needs no status.
-				_, _ = pods.Patch(ctx, p.Name, types.MergePatchType, []byte(`{"status":{"phase":"Succeeded"}}`), metav1.PatchOptions{}, "status")
+				if run > 0 {
+					set(corev1.PodRunning)
+				}
+				time.AfterFunc(run, func() { work <- func() { set(corev1.PodSucceeded) } })
 			}
 		}
 	}

@@ -1,9 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Command volcano measures drover-controller with Volcano's Jobs on a plane with simulated nodes: one large Job beside an Indexed Job
-// of as many pods; many gangs queued at once (--gang=native), beside the same pods and PodGroups of Kubernetes made by a client that
-// does nothing else, which is what kube-scheduler can do at best; and what gangs cost that wait in a full queue. With -on it measures
-// single-pod Jobs alone, on an API server and with a controller that run already. It reports and judges nothing.
+// Command volcano benchmarks drover-controller with Volcano Jobs, on a standalone cluster with simulated nodes. The scenarios are:
+//
+//	jobs       one-pod Jobs whose pods run for -run, until all are Completed
+//	gangs      gangs submitted at once, until every pod is bound
+//	large      one large Volcano Job, compared with an Indexed Job
+//	scheduler  gangs, compared with the same pods created directly; then the cost of gangs that wait in a full queue
+//
+// With -before, the first two alternate between two controller binaries.
 package main
 
 import (
@@ -50,35 +54,31 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	var b bench
-	flag.StringVar(&b.drover, "drover", "bin/drover", "the drover whose plane is used")
-	flag.StringVar(&b.binary, "controller", "bin/drover-controller", "the controller to measure")
-	flag.IntVar(&b.large, "large", 2000, "pods of the large Job, in four tasks; 0: there is none")
-	flag.IntVar(&b.rounds, "rounds", 3, "how often it runs, and the Indexed Job beside it")
+	scenarios := flag.String("scenarios", "jobs,gangs", "comma-separated list of jobs, gangs, large and scheduler")
+	flag.StringVar(&b.drover, "drover", "bin/drover", "binary that runs the control plane")
+	flag.StringVar(&b.binary, "controller", "bin/drover-controller", "controller to measure")
+	flag.StringVar(&b.before, "before", "", "earlier drover-controller to compare with")
+	flag.IntVar(&b.rounds, "rounds", 3, "runs of each side")
+	flag.IntVar(&b.jobs, "jobs", 500, "number of one-pod Jobs")
+	flag.DurationVar(&b.podRun, "run", 5*time.Second, "how long their pods run")
+	flag.IntVar(&b.large, "large", 2000, "pods of the large Job, in four tasks")
 	flag.IntVar(&b.nodes, "nodes", 100, "simulated nodes, of 40 CPUs each")
-	flag.IntVar(&b.gangs, "gangs", 1000, "gangs that are queued at once; 0: only the large Job is measured")
+	flag.IntVar(&b.gangs, "gangs", 1000, "number of gangs")
 	flag.IntVar(&b.size, "size", 4, "pods of a gang, of 1 CPU each")
 	flag.IntVar(&b.queued, "queued", 10_000, "gangs that wait in a full queue")
-	flag.StringVar(&b.kubeconfig, "on", "", "kubeconfig of an API server on which only -short Jobs are to run, by the controller with the process id -pid")
-	flag.IntVar(&b.short, "short", 500, "how many these are")
-	plain := flag.Bool("plain", false, "these are Jobs of Kubernetes, not of Volcano")
-	pid := flag.Int("pid", 0, "process id of the controller under test")
-	flag.DurationVar(&b.idle, "idle", 30*time.Second, "how long these are watched")
+	flag.DurationVar(&b.idle, "idle", 30*time.Second, "how long the waiting gangs are measured")
 	flag.Parse()
-	run := b.run
-	if b.kubeconfig != "" {
-		run = func(ctx context.Context) error { return b.runShort(ctx, *plain, *pid) }
-	}
-	if err := run(ctx); err != nil {
+	if err := b.run(ctx, strings.Split(*scenarios, ",")); err != nil {
 		fmt.Fprintln(os.Stderr, "volcano:", err)
 		os.Exit(1)
 	}
 }
 
 type bench struct {
-	drover, binary             string
-	large, rounds, short       int
+	drover, binary, before     string
+	large, rounds, jobs        int
 	nodes, gangs, size, queued int
-	idle                       time.Duration
+	idle, podRun               time.Duration
 
 	dir, kubeconfig   string
 	plane, controller *exec.Cmd
@@ -86,21 +86,37 @@ type bench struct {
 	kinds             *client.Client
 }
 
-func (b *bench) run(ctx context.Context) (err error) {
+func (b *bench) run(ctx context.Context, scenarios []string) (err error) {
+	if min(b.rounds, b.jobs, b.large, b.nodes, b.gangs, b.size) < 1 {
+		return errors.New("-rounds, -jobs, -large, -nodes, -gangs and -size must be at least 1")
+	}
 	if b.dir, err = os.MkdirTemp("", "drover-volcano."); err != nil {
-		return fmt.Errorf("making a directory: %w", err)
+		return fmt.Errorf("creating a directory: %w", err)
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(b.dir)) }()
 	defer func() { err = errors.Join(err, b.down()) }()
 
-	if b.large > 0 {
-		if err := b.compareLarge(ctx); err != nil {
+	for _, scenario := range scenarios {
+		switch scenario {
+		case "jobs":
+			err = b.compare(ctx, fmt.Sprintf("%d Volcano Jobs whose pods run %v", b.jobs, b.podRun), b.jobs, b.runJobs)
+		case "gangs":
+			err = b.compare(ctx, fmt.Sprintf("%d queued gangs of %d", b.gangs, b.size), b.gangs, b.runGangs)
+		case "large":
+			err = b.compareLarge(ctx)
+		case "scheduler":
+			err = errors.Join(b.compareScheduler(ctx), b.down())
+		default:
+			err = fmt.Errorf("-scenarios: %q is not jobs, gangs, large or scheduler", scenario)
+		}
+		if err != nil {
 			return err
 		}
 	}
-	if b.gangs == 0 {
-		return nil
-	}
+	return nil
+}
+
+func (b *bench) compareScheduler(ctx context.Context) error {
 	floor, err := b.schedule(ctx, "the scheduler alone", b.makeNatively)
 	if err != nil {
 		return err
@@ -108,13 +124,13 @@ func (b *bench) run(ctx context.Context) (err error) {
 	if err := b.down(); err != nil {
 		return err
 	}
-	if err := b.up(ctx, "gangs"); err != nil {
+	if err := b.up(ctx); err != nil {
 		return err
 	}
-	if err := b.control(ctx, "--gang=native"); err != nil {
+	if err := b.control(ctx, b.binary, "--gang=native"); err != nil {
 		return err
 	}
-	ours, err := b.schedule(ctx, "Volcano's Jobs", b.makeJobs)
+	ours, err := b.schedule(ctx, "Volcano Jobs", b.makeJobs)
 	if err != nil {
 		return err
 	}
@@ -140,7 +156,7 @@ func (o outcome) String() string {
 // schedule makes the gangs and waits until each pod has a node.
 func (b *bench) schedule(ctx context.Context, what string, makeAll func(ctx context.Context) error) (outcome, error) {
 	if b.plane == nil {
-		if err := b.up(ctx, "floor"); err != nil {
+		if err := b.up(ctx); err != nil {
 			return outcome{}, err
 		}
 	}
@@ -172,10 +188,10 @@ func (b *bench) wait(ctx context.Context) error {
 		Spec:       scheduling.QueueSpec{Weight: 1, Capability: corev1.ResourceList{corev1.ResourceCPU: resource.MustParse("1")}},
 	}, metav1.CreateOptions{})
 	if err != nil {
-		return fmt.Errorf("making a queue: %w", err)
+		return fmt.Errorf("creating a queue: %w", err)
 	}
 	fmt.Fprintf(os.Stderr, "%d gangs in a queue that has no room for them\n", b.queued)
-	if err := b.makeJobsIn(ctx, "full", "waiting-", b.queued); err != nil {
+	if err := b.createJobs(ctx, "full", "waiting-", b.queued, b.size, podSpec()); err != nil {
 		return err
 	}
 	err = await(ctx, func(ctx context.Context) (bool, error) {
@@ -217,8 +233,11 @@ func orZero(n *int64) *int64 {
 }
 
 // up starts a plane without controllers of its own, and makes the nodes.
-func (b *bench) up(ctx context.Context, name string) error {
-	dir := filepath.Join(b.dir, name)
+func (b *bench) up(ctx context.Context) error {
+	dir, err := os.MkdirTemp(b.dir, "")
+	if err != nil {
+		return fmt.Errorf("creating a data directory: %w", err)
+	}
 	b.kubeconfig = filepath.Join(dir, "kubeconfig")
 	cmd := exec.CommandContext(ctx, b.drover, "up", "--data-dir", dir, "--controllers=-*")
 	cmd.Stderr = os.Stderr
@@ -226,7 +245,7 @@ func (b *bench) up(ctx context.Context, name string) error {
 		return fmt.Errorf("starting the plane: %w", err)
 	}
 	b.plane = cmd
-	err := await(ctx, func(context.Context) (bool, error) {
+	err = await(ctx, func(context.Context) (bool, error) {
 		_, err := os.Stat(b.kubeconfig)
 		return err == nil, nil
 	})
@@ -261,21 +280,21 @@ func (b *bench) connect() error {
 	rc.QPS = -1
 	rc.ContentType, rc.AcceptContentTypes = runtime.ContentTypeProtobuf, runtime.ContentTypeProtobuf+","+runtime.ContentTypeJSON
 	if b.kube, err = kubernetes.NewForConfig(rc); err != nil {
-		return fmt.Errorf("making a client: %w", err)
+		return fmt.Errorf("creating a client: %w", err)
 	}
 	if b.kinds, err = client.New(rc); err != nil {
-		return fmt.Errorf("making a client: %w", err)
+		return fmt.Errorf("creating a client: %w", err)
 	}
 	return nil
 }
 
 // control starts the controller and waits for its kinds.
-func (b *bench) control(ctx context.Context, gang string) error {
-	cmd := exec.CommandContext(ctx, b.binary, "--kubeconfig", b.kubeconfig, gang, "--install-crds", "--leader-elect=false",
+func (b *bench) control(ctx context.Context, binary, gang string) error {
+	cmd := exec.CommandContext(ctx, binary, "--kubeconfig", b.kubeconfig, gang, "--install-crds", "--leader-elect=false",
 		"--controllers=job,vcjob,queue,podgroup")
 	log, err := os.Create(filepath.Join(b.dir, "controller.log"))
 	if err != nil {
-		return fmt.Errorf("making a log: %w", err)
+		return fmt.Errorf("creating a log: %w", err)
 	}
 	cmd.Stdout, cmd.Stderr = log, log
 	if err := cmd.Start(); err != nil {
@@ -323,17 +342,17 @@ func (b *bench) makeNatively(ctx context.Context) error {
 }
 
 func (b *bench) makeJobs(ctx context.Context) error {
-	return b.makeJobsIn(ctx, "default", "gang-", b.gangs)
+	return b.createJobs(ctx, "default", "gang-", b.gangs, b.size, podSpec())
 }
 
-func (b *bench) makeJobsIn(ctx context.Context, queue, prefix string, n int) error {
+func (b *bench) createJobs(ctx context.Context, queue, prefix string, n, size int, spec corev1.PodSpec) error {
 	return inParallel(n, func(i int) error {
 		_, err := b.kinds.Jobs(namespace).Create(ctx, &batch.Job{
 			TypeMeta:   metav1.TypeMeta{APIVersion: batch.GroupVersion.String(), Kind: "Job"},
 			ObjectMeta: metav1.ObjectMeta{Name: prefix + strconv.Itoa(i)},
 			Spec: batch.JobSpec{
-				Queue: queue, MinAvailable: int32(b.size), SchedulerName: corev1.DefaultSchedulerName,
-				Tasks: []batch.TaskSpec{{Name: "main", Replicas: int32(b.size), Template: corev1.PodTemplateSpec{Spec: podSpec()}}},
+				Queue: queue, MinAvailable: int32(size), SchedulerName: corev1.DefaultSchedulerName,
+				Tasks: []batch.TaskSpec{{Name: "main", Replicas: int32(size), Template: corev1.PodTemplateSpec{Spec: spec}}},
 			},
 		}, metav1.CreateOptions{})
 		return err

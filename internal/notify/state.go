@@ -1,0 +1,123 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package notify
+
+import (
+	"hash/fnv"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+)
+
+const (
+	// lookBack is how late an event may be noticed while the notifier runs. Downtime does not count.
+	lookBack = time.Hour
+	// maxRemembered limits each map of the state, which must fit in a Secret.
+	maxRemembered = 5000
+)
+
+// state is everything that survives a restart. Times are Unix seconds.
+type state struct {
+	// Enabled is when notifications were first configured. Nothing earlier is reported.
+	Enabled int64 `json:"enabled"`
+	// Since is the time before which every event has been handled. Marks holds the handled events after it.
+	Since int64            `json:"since"`
+	Marks map[string]int64 `json:"marks"`
+	// Failing holds the latest bad run of each subject that has not recovered, and Missed its latest reported scheduled time.
+	Failing map[string]span  `json:"failing"`
+	Missed  map[string]int64 `json:"missed"`
+	// Sent is when each event of a subject was last delivered to a target.
+	Sent   map[string]int64 `json:"sent"`
+	Outbox []*digest        `json:"outbox"`
+
+	dirty bool
+}
+
+type span struct {
+	Start int64 `json:"start"`
+	End   int64 `json:"end"`
+}
+
+func newState(enabled time.Time) *state {
+	return &state{
+		Enabled: enabled.Unix(), Since: enabled.Unix(), dirty: true,
+		Marks: map[string]int64{}, Failing: map[string]span{}, Missed: map[string]int64{}, Sent: map[string]int64{},
+	}
+}
+
+// keyOf returns a short key, because names can be 253 bytes long.
+func keyOf(text string) string {
+	h := fnv.New64a()
+	_, _ = h.Write([]byte(text)) // never fails
+	return strconv.FormatUint(h.Sum64(), 36)
+}
+
+// markNew records an event and reports whether it had not been handled before.
+func (s *state) markNew(id string, at time.Time) bool {
+	if at.Unix() < s.Since {
+		return false
+	}
+	key := keyOf(id)
+	previous, seen := s.Marks[key]
+	s.Marks[key], s.dirty = max(previous, at.Unix()), s.dirty || !seen
+	return !seen
+}
+
+func (s *state) fail(of subject, start, end time.Time) {
+	key := keyOf(of.String())
+	s.Failing[key], s.dirty = span{max(s.Failing[key].Start, start.Unix()), max(s.Failing[key].End, end.Unix())}, true
+}
+
+// recover reports whether a successful run ends a failure. One that began before the bad run does not.
+func (s *state) recover(of subject, start, end time.Time) bool {
+	key := keyOf(of.String())
+	bad, failing := s.Failing[key]
+	if !failing || start.Unix() < bad.Start || end.Unix() < bad.End {
+		return false
+	}
+	delete(s.Failing, key)
+	s.dirty = true
+	return true
+}
+
+// miss records a missed run and reports whether it is new. It ignores Since: a daily run may count as missed only a day later.
+func (s *state) miss(of subject, scheduled time.Time) bool {
+	key := keyOf(of.String())
+	if scheduled.Unix() <= max(s.Missed[key], s.Enabled) {
+		return false
+	}
+	s.Missed[key] = scheduled.Unix()
+	s.fail(of, scheduled, scheduled)
+	return true
+}
+
+// prune forgets what can no longer matter. watchingSince is when the current process began to watch.
+func (s *state) prune(watchingSince, now time.Time) {
+	if horizon := now.Add(-lookBack); horizon.After(watchingSince) {
+		s.Since = max(s.Since, horizon.Unix())
+	}
+	// Marks outlive Since, because a Job and its CronJob's history give slightly different times for one failure.
+	maps.DeleteFunc(s.Marks, func(_ string, at int64) bool { return at < s.Since-int64(historyGrace.Seconds()) })
+	maps.DeleteFunc(s.Sent, func(_ string, at int64) bool { return at < now.Add(-maxRepeatInterval).Unix() })
+	same := func(at int64) int64 { return at }
+	s.Since = max(s.Since, dropOldest(s.Marks, same)+1)
+	s.Enabled = max(s.Enabled, dropOldest(s.Missed, same))
+	dropOldest(s.Sent, same)
+	dropOldest(s.Failing, func(bad span) int64 { return bad.End })
+}
+
+// dropOldest shrinks m to maxRemembered entries and returns the latest time that it dropped, or 0.
+func dropOldest[V any](m map[string]V, timeOf func(V) int64) int64 {
+	if len(m) <= maxRemembered {
+		return 0
+	}
+	times := make([]int64, 0, len(m))
+	for _, v := range m {
+		times = append(times, timeOf(v))
+	}
+	slices.Sort(times)
+	cut := times[len(times)-maxRemembered-1]
+	maps.DeleteFunc(m, func(_ string, v V) bool { return timeOf(v) <= cut })
+	return cut
+}

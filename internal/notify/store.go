@@ -1,0 +1,82 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package notify
+
+import (
+	"bytes"
+	"compress/gzip"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+)
+
+const (
+	// stateKey names the state in its Secret. It is a Secret because undelivered messages hold log lines.
+	stateKey     = "state.v1.json.gz"
+	storeTimeout = 5 * time.Second
+)
+
+// load reads the stored state. If there is none, or it is unusable, notifications begin at enabled.
+func (n *Notifier) load(ctx context.Context, enabled time.Time) error {
+	n.state = newState(enabled)
+	secret, err := n.kube.CoreV1().Secrets(n.secret.Namespace).Get(ctx, n.secret.Name, metav1.GetOptions{})
+	if apierrors.IsNotFound(err) || apierrors.IsForbidden(err) { // save warns about the permission
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("reading Secret %s: %w", n.secret, err)
+	}
+	r, err := gzip.NewReader(bytes.NewReader(secret.Data[stateKey]))
+	if err == nil {
+		err = json.NewDecoder(r).Decode(n.state)
+	}
+	if err != nil {
+		n.log.Warn("Ignoring unreadable notification state", "secret", n.secret.String(), "err", err)
+		n.state = newState(enabled)
+	}
+	return nil
+}
+
+// save stores the state if it has changed. A failure does not hold up delivery: a duplicate after a restart is better than silence.
+func (n *Notifier) save(ctx context.Context) {
+	if !n.state.dirty {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), storeTimeout)
+	defer cancel()
+	err := n.writeSecret(ctx)
+	if err != nil && !n.saveFailed {
+		n.log.Warn("Could not store the notification state; a restart may lose or repeat notifications", "secret", n.secret.String(), "err", err)
+	}
+	n.state.dirty, n.saveFailed = err != nil && !apierrors.IsForbidden(err), err != nil
+}
+
+func (n *Notifier) writeSecret(ctx context.Context) error {
+	var data bytes.Buffer
+	w := gzip.NewWriter(&data)
+	if err := errors.Join(json.NewEncoder(w).Encode(n.state), w.Close()); err != nil {
+		return err
+	}
+	secrets := n.kube.CoreV1().Secrets(n.secret.Namespace)
+	secret, err := secrets.Get(ctx, n.secret.Name, metav1.GetOptions{})
+	if apierrors.IsNotFound(err) {
+		secret = &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Name: n.secret.Name}, Data: map[string][]byte{stateKey: data.Bytes()}}
+		_, err = secrets.Create(ctx, secret, metav1.CreateOptions{})
+		return err
+	}
+	if err != nil {
+		return err
+	}
+	if secret.Data == nil {
+		secret.Data = map[string][]byte{}
+	}
+	secret.Data[stateKey] = data.Bytes()
+	_, err = secrets.Update(ctx, secret, metav1.UpdateOptions{})
+	return err
+}

@@ -1,0 +1,93 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package notify
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	batchinformers "k8s.io/client-go/informers/batch/v1"
+	"k8s.io/client-go/tools/cache"
+
+	"github.com/drover-dev/drover/internal/apis/volcano/batch"
+	"github.com/drover-dev/drover/internal/apis/volcano/flow"
+	"github.com/drover-dev/drover/internal/controller/informers"
+	"github.com/drover-dev/drover/internal/controller/reconcile"
+	"github.com/drover-dev/drover/internal/kubeclient/volcano/client"
+)
+
+// change is a version of a workload. Versions are queued, not keys: a Job with a TTL of 0 is gone before a key would be read.
+type change struct {
+	*workload
+	deleted bool
+}
+
+// watch starts the informers in running. A resource that is not installed or not readable is skipped until it is.
+func (n *Notifier) watch(ctx context.Context, running *sync.WaitGroup) (settled []cache.InformerSynced, err error) {
+	namespaces := n.cfg.Namespaces
+	if len(namespaces) == 0 {
+		namespaces = []string{metav1.NamespaceAll}
+	}
+	var all []cache.SharedIndexInformer
+	for _, namespace := range namespaces {
+		all = append(all, batchinformers.NewJobInformer(n.kube, namespace, 0, nil), batchinformers.NewCronJobInformer(n.kube, namespace, 0, nil))
+		if n.vc != nil {
+			all = append(all, client.NewInformer(n.vc.Jobs(namespace), &batch.Job{}, 0, nil),
+				client.NewInformer(n.vc.CronJobs(namespace), &batch.CronJob{}, 0, nil), client.NewInformer(n.vc.JobFlows(namespace), &flow.JobFlow{}, 0, nil))
+		}
+	}
+	for _, informer := range all {
+		var skipped atomic.Bool
+		handler, err := informer.AddEventHandler(reconcile.HandlerOf(func(w *workload) { n.push(w, false) }, n.updated, func(w *workload) { n.push(w, true) }))
+		err = errors.Join(err, informer.SetTransform(summarize), informer.SetWatchErrorHandlerWithContext(func(ctx context.Context, r *cache.Reflector, err error) {
+			switch {
+			case !apierrors.IsNotFound(err) && !apierrors.IsForbidden(err):
+				cache.DefaultWatchErrorHandler(ctx, r, err)
+			case !skipped.Swap(true) && apierrors.IsForbidden(err):
+				n.log.Warn("No notifications for a resource until it can be listed and watched", "err", err)
+			}
+		}))
+		if err != nil {
+			return nil, err
+		}
+		settled = append(settled, func() bool { return skipped.Load() || handler.HasSynced() })
+		running.Go(func() { informers.Follow(ctx, informer) })
+	}
+	return settled, nil
+}
+
+func (n *Notifier) updated(before, after *workload) {
+	if before.UID != after.UID || after.isUnrelated() {
+		n.push(before, true)
+	}
+	n.push(after, false)
+}
+
+func (w *workload) isUnrelated() bool { return w.targets == "" && w.after == "" && w.cronJob == "" }
+
+func (n *Notifier) push(w *workload, deleted bool) {
+	if w.isUnrelated() {
+		return
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.changes = append(n.changes, change{w, deleted})
+	if w.failed { // its pods may be deleted soon
+		select {
+		case n.wake <- struct{}{}:
+		default:
+		}
+	}
+}
+
+func (n *Notifier) takeChanges() []change {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	changes := n.changes
+	n.changes = nil
+	return changes
+}

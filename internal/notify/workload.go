@@ -1,0 +1,152 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package notify
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/ptr"
+
+	"github.com/drover-dev/drover/internal/apis/volcano/batch"
+	"github.com/drover-dev/drover/internal/apis/volcano/flow"
+	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/job"
+)
+
+// Annotations of workloads. A CronJob's apply to its Jobs.
+const (
+	// TargetsKey lists target names, separated by commas.
+	TargetsKey = cronjob.AnnotationNotify
+	// AfterKey is the duration after which an unfinished run is reported.
+	AfterKey = "drover.dev/notify-after"
+)
+
+// subject is what a notification is about. The runs of a CronJob share one, and so do Jobs that reuse a name.
+type subject struct {
+	Kind      string `json:"kind"` // as the CLI spells it
+	Namespace string `json:"namespace"`
+	Name      string `json:"name"`
+}
+
+func (s subject) String() string { return s.Kind + " " + s.Namespace + "/" + s.Name }
+
+// workload is the cached summary of a run or a CronJob.
+type workload struct {
+	metav1.TypeMeta
+	metav1.ObjectMeta
+	subject        subject
+	targets, after string // annotation values
+
+	// Of a run.
+	cronJob           types.UID
+	started, finished time.Time // started is zero while it is suspended
+	failed, succeeded bool
+	cause             string
+	podSelector       string
+
+	// Of a CronJob.
+	ticks []cronjob.Tick
+}
+
+func (w *workload) reference() *corev1.ObjectReference {
+	return &corev1.ObjectReference{APIVersion: w.APIVersion, Kind: w.Kind, Namespace: w.Namespace, Name: w.Name, UID: w.UID}
+}
+
+// summarize is the informers' transform.
+func summarize(o any) (any, error) {
+	switch o := o.(type) {
+	case *batchv1.Job:
+		return summarizeJob(o), nil
+	case *batch.Job:
+		return summarizeVolcanoJob(o), nil
+	case *flow.JobFlow:
+		return summarizeFlow(o), nil
+	case *batchv1.CronJob:
+		return summarizeCronJob(o, "cronjob", "batch/v1", o.Spec.JobTemplate.Annotations), nil
+	case *batch.CronJob:
+		return summarizeCronJob(o, "cronvcjob", batch.GroupVersion.String(), o.Spec.JobTemplate.Annotations), nil
+	}
+	return o, nil
+}
+
+func newWorkload(o metav1.Object, cliKind, apiVersion, kind string) *workload {
+	w := &workload{
+		TypeMeta: metav1.TypeMeta{APIVersion: apiVersion, Kind: kind},
+		ObjectMeta: metav1.ObjectMeta{
+			Namespace: o.GetNamespace(), Name: o.GetName(), UID: o.GetUID(), ResourceVersion: o.GetResourceVersion(), CreationTimestamp: o.GetCreationTimestamp(),
+		},
+		subject: subject{cliKind, o.GetNamespace(), o.GetName()}, targets: o.GetAnnotations()[TargetsKey], after: o.GetAnnotations()[AfterKey],
+	}
+	if ref := metav1.GetControllerOfNoCopy(o); ref != nil && kind == "Job" && ref.Kind == "CronJob" && ref.APIVersion == apiVersion {
+		w.cronJob, w.subject.Kind, w.subject.Name = ref.UID, "cron"+cliKind, ref.Name
+	}
+	return w
+}
+
+func summarizeJob(j *batchv1.Job) *workload {
+	w := newWorkload(j, "job", "batch/v1", "Job")
+	if j.Status.StartTime != nil && !ptr.Deref(j.Spec.Suspend, false) {
+		w.started = j.Status.StartTime.Time
+	}
+	if c := job.Finished(j); c != nil {
+		w.finished, w.failed, w.succeeded = c.LastTransitionTime.Time, c.Type == batchv1.JobFailed, c.Type == batchv1.JobComplete
+		if w.failed {
+			w.cause, w.podSelector = c.Reason+": "+c.Message, metav1.FormatLabelSelector(j.Spec.Selector)
+		}
+	}
+	return w
+}
+
+func summarizeVolcanoJob(j *batch.Job) *workload {
+	w, state := newWorkload(j, "vcjob", batch.GroupVersion.String(), "Job"), &j.Status.State
+	switch state.Phase {
+	case batch.Completed:
+		w.finished, w.succeeded = state.LastTransitionTime.Time, true
+	case batch.Failed, batch.Terminated, batch.Aborted:
+		// A policy that stops the Job is a failure. A user's Command is not.
+		w.finished, w.failed = state.LastTransitionTime.Time, state.Phase == batch.Failed || state.Reason != string(batch.CommandIssuedEvent)
+		w.cause, w.podSelector = string(state.Phase)+": "+state.Message, batch.JobNameKey+"="+j.Name
+	default:
+		w.started = j.CreationTimestamp.Time
+	}
+	return w
+}
+
+func summarizeFlow(f *flow.JobFlow) *workload {
+	w := newWorkload(f, "jobflow", flow.GroupVersion.String(), "JobFlow")
+	w.started, w.failed, w.succeeded = f.CreationTimestamp.Time, f.Status.State.Phase == flow.Failed, f.Status.State.Phase == flow.Succeed
+	if !w.failed && !w.succeeded {
+		return w
+	}
+	stopped := slices.Concat(f.Status.FailedJobs, f.Status.TerminatedJobs)
+	// A JobFlow records no finish time. It fails with its first failed Job, and succeeds with its last Job.
+	for _, s := range f.Status.JobStatusList {
+		end := s.EndTimestamp.Time
+		if w.succeeded && end.After(w.finished) || slices.Contains(stopped, s.Name) && (w.finished.IsZero() || end.Before(w.finished)) {
+			w.finished = end
+		}
+	}
+	if w.finished.IsZero() {
+		w.finished = w.started
+	}
+	if w.cause = "the flow is Failed"; len(stopped) > 0 {
+		w.cause, w.podSelector = "failed Jobs: "+strings.Join(stopped, ", "), batch.JobNameKey+"="+stopped[0]
+	}
+	return w
+}
+
+func summarizeCronJob(c metav1.Object, cliKind, apiVersion string, template map[string]string) *workload {
+	w := newWorkload(c, cliKind, apiVersion, "CronJob")
+	if w.targets = strings.Trim(w.targets+","+template[TargetsKey], ","); w.targets != "" {
+		if ledger, err := cronjob.DecodeLedger(c.GetAnnotations()[cronjob.LedgerAnnotation], c.GetUID()); err == nil { // its controller repairs it
+			w.ticks = ledger.Ticks
+		}
+	}
+	return w
+}

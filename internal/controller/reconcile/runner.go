@@ -5,7 +5,9 @@ package reconcile
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
+	"runtime/debug"
 	"slices"
 	"sync"
 	"time"
@@ -112,7 +114,7 @@ func (r *Runner) process(ctx context.Context, l Loop, key string) {
 		return // leadership may have been lost
 	}
 	defer trackSync()()
-	err := Safely(ctx, key, l.Sync)
+	err := syncAndRecover(ctx, key, l.Sync)
 	if err == nil || ctx.Err() != nil {
 		l.Queue.Forget(key)
 		return
@@ -123,4 +125,17 @@ func (r *Runner) process(ctx context.Context, l Loop, key string) {
 		return
 	}
 	r.log.Warn("Sync failed, retrying", "key", key, "err", err, "tries", l.Queue.NumRequeues(key))
+}
+
+// ErrPanic marks the error of a sync that panicked.
+var ErrPanic = errors.New("panic")
+
+// syncAndRecover calls sync and turns a panic into an error, so that one object cannot stop the controller.
+func syncAndRecover(ctx context.Context, key string, sync func(ctx context.Context, key string) error) (err error) {
+	defer func() {
+		if r := recover(); r != nil {
+			err = fmt.Errorf("%w: %v\n%s", ErrPanic, r, debug.Stack())
+		}
+	}()
+	return sync(ctx, key)
 }

@@ -55,9 +55,6 @@ func (q *ManualQueue) AddAfter(key string, d time.Duration) {
 	}
 }
 
-// AddLazily implements reconcile.KeyQueue.
-func (q *ManualQueue) AddLazily(key string, d time.Duration) { q.AddAfter(key, d) }
-
 // AddWithPriority implements reconcile.Queue.
 func (q *ManualQueue) AddWithPriority(key string, _ reconcile.Priority, d time.Duration) {
 	q.AddAfter(key, d)

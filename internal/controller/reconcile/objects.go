@@ -3,11 +3,6 @@
 package reconcile
 
 import (
-	"context"
-	"errors"
-	"fmt"
-	"log/slog"
-	"runtime/debug"
 	"slices"
 
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -17,41 +12,6 @@ import (
 
 	"github.com/drover-dev/drover/internal/apis/volcano/scheduling"
 )
-
-// Work hands the keys of q to sync, one after the other, until q is shut down. A key whose sync fails is retried.
-func Work(ctx context.Context, q KeyQueue, sync func(ctx context.Context, key string) error, log *slog.Logger) {
-	for {
-		key, shutdown := q.Get()
-		if shutdown {
-			return
-		}
-		switch err := Safely(ctx, key, sync); {
-		case err == nil, ctx.Err() != nil:
-			q.Forget(key)
-		default:
-			q.AddRateLimited(key)
-			if errors.Is(err, ErrPanic) {
-				log.Error("Sync panicked", "key", key, "err", err)
-			} else {
-				log.Warn("Sync failed, to be tried again", "key", key, "err", err, "tries", q.NumRequeues(key))
-			}
-		}
-		q.Done(key)
-	}
-}
-
-// ErrPanic marks the error of a sync that panicked.
-var ErrPanic = errors.New("panic")
-
-// Safely calls sync and turns a panic into an error, so that one object cannot stop the controller.
-func Safely(ctx context.Context, key string, sync func(ctx context.Context, key string) error) (err error) {
-	defer func() {
-		if r := recover(); r != nil {
-			err = fmt.Errorf("%w: %v\n%s", ErrPanic, r, debug.Stack())
-		}
-	}()
-	return sync(ctx, key)
-}
 
 // KeyOf returns "namespace/name" of an object.
 func KeyOf(o interface {

@@ -11,8 +11,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// TestWhatWasReplacedWhileAWatchWasBrokenIsGone once left pods of a replaced Job behind for ever.
-func TestWhatWasReplacedWhileAWatchWasBrokenIsGone(t *testing.T) {
+// TestReplacedObjectIsReportedAsDeleteAndAdd once left pods of a replaced Job behind for ever.
+func TestReplacedObjectIsReportedAsDeleteAndAdd(t *testing.T) {
 	var told []string
 	say := func(what string) func(*corev1.Pod) {
 		return func(p *corev1.Pod) { told = append(told, what+" "+string(p.UID)) }

@@ -21,6 +21,7 @@ import (
 	"github.com/drover-dev/drover/internal/controlplane"
 	"github.com/drover-dev/drover/internal/core/job"
 	"github.com/drover-dev/drover/internal/node/network"
+	"github.com/drover-dev/drover/internal/notify"
 	"github.com/drover-dev/drover/internal/standalone"
 	"github.com/drover-dev/drover/internal/standalone/pki"
 )
@@ -102,7 +103,7 @@ func (b *builder) node(_ context.Context, env *standalone.Env) (standalone.Part,
 func (b *builder) controllers(_ context.Context, env *standalone.Env) (standalone.Part, error) {
 	cfg := config.Controllers{
 		Manage: config.ManageAll, Enabled: env.Controllers, Gang: gangBackend(env), EventsWait: true, Groups: env.FeatureGates[config.GateWorkloadWithJob],
-		MaxPendingPods: job.StandaloneMaxPendingPods,
+		MaxPendingPods: job.StandaloneMaxPendingPods, NotifyConfig: filepath.Join(string(env.Dir), notify.FileName),
 	}
 	cfg.InstallKinds = cfg.Runs("vcjob")
 	c, err := app.NewControllers(cfg, env.ClientConfig(controlplane.ControllersUser), env.Log)

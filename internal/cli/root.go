@@ -32,6 +32,7 @@ import (
 	"github.com/drover-dev/drover/internal/cli/logs"
 	"github.com/drover-dev/drover/internal/cli/ls"
 	"github.com/drover-dev/drover/internal/cli/next"
+	notifycmd "github.com/drover-dev/drover/internal/cli/notify"
 	"github.com/drover-dev/drover/internal/cli/plan"
 	"github.com/drover-dev/drover/internal/cli/release"
 	"github.com/drover-dev/drover/internal/cli/run"
@@ -212,7 +213,7 @@ func NewRoot(f *command.Factory, deps Deps) *cobra.Command {
 		ui.NewCommand(f),
 		cron.NewCommand(f, cron.RunLint),
 	)
-	group(other, "Other:", kubectl.NewCommand(f, kubectl.Run), newVersion(f))
+	group(other, "Other:", kubectl.NewCommand(f, kubectl.Run), notifycmd.NewCommand(f.Target.PlaneDir), newVersion(f))
 	root.SetHelpCommandGroupID(other)
 	root.InitDefaultHelpCmd()
 	for _, cmd := range root.Commands() {

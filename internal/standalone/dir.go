@@ -205,7 +205,7 @@ func check(d Dir, entries []string, ephemeral bool) error {
 	case errors.Is(err, os.ErrNotExist):
 		// New, or a first start was cut off before it had written anything of value.
 		for _, name := range entries {
-			if name != "lock" && name != "drover.json.new" && name != ".probe" && name != "lost+found" {
+			if !slices.Contains([]string{"lock", "drover.json.new", ".probe", "lost+found", "images.yaml", "notify.yaml"}, name) {
 				return &Error{
 					Doing: "using " + string(d), Err: fmt.Errorf("it holds %q and was not created by drover", name),
 					Try: []string{"another --data-dir: an empty directory, or one that does not exist"},

@@ -69,7 +69,8 @@ func writeCluster(ctx context.Context, w *tar.Writer, dir standalone.Dir, stagin
 	if err != nil {
 		return err
 	}
-	if err := writeTrees(ctx, w, string(dir), standalone.FormatFile, "images.yaml", "pki", "node/logs", "node/retained"); err != nil {
+	if err := writeTrees(ctx, w, string(dir), standalone.FormatFile, "images.yaml", "notify.yaml", "pki",
+		"node/images/registries.json", "node/logs", "node/retained"); err != nil {
 		return err
 	}
 	if err := archive.Snapshot(ctx, string(dir), filepath.Join(staging, "archive")); err != nil {

@@ -4,16 +4,21 @@
 package history
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/drover-dev/drover/internal/cli/command"
+	"github.com/drover-dev/drover/internal/cli/datasource"
 	"github.com/drover-dev/drover/internal/cli/pick"
 	"github.com/drover-dev/drover/internal/cli/printer"
 	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/query"
 	"github.com/drover-dev/drover/internal/query/workload"
 )
 
@@ -38,6 +43,9 @@ count in parentheses.
 
 LATENESS is the time from the planned start to the creation of the Job. DURATION is how long the Job ran.
 
+The 50 newest Jobs are included even if they were triggered or backfilled. On a standalone cluster they come from the
+run archive too, also after the CronJob is deleted, and a larger --last reaches further back.
+
 For a CronJob that the built-in controller schedules, history is recorded in namespaces labeled
 drover.dev/managed=true, and causes are marked "(inferred)".
 
@@ -48,7 +56,7 @@ drover.dev/managed=true, and causes are marked "(inferred)".
 		Args:              func(_ *cobra.Command, args []string) error { return o.parse(args) },
 		RunE:              func(cmd *cobra.Command, _ []string) error { return run(cmd.Context(), o) },
 	}
-	cmd.Flags().IntVar(&o.Last, "last", 0, "show only this many of the newest entries (default: all)")
+	cmd.Flags().IntVar(&o.Last, "last", 0, "show only this many of the newest entries")
 	cmd.Flags().BoolVar(&o.UTC, "utc", false, "show times in UTC instead of the schedule's time zone")
 	printer.AddRecordFlag(cmd, &o.Output)
 	return cmd
@@ -80,6 +88,7 @@ type Entry struct {
 	Outcome  string    `json:"outcome"`
 	Job      string    `json:"job,omitempty"`
 	Result   string    `json:"result,omitempty"` // of the Job
+	ExitCode *int32    `json:"exitCode,omitempty"`
 	Lateness string    `json:"lateness,omitempty"`
 	Duration string    `json:"duration,omitempty"`
 	Why      string    `json:"why,omitempty"`
@@ -89,29 +98,12 @@ type Entry struct {
 // Run prints the history.
 func Run(ctx context.Context, o *Options) error {
 	f := o.Factory
-	client, err := f.Kubernetes()
+	entries, err := o.load(ctx)
 	if err != nil {
 		return err
 	}
-	namespace, err := f.Namespace()
-	if err != nil {
-		return err
-	}
-	observed, _, err := workload.Observe(ctx, client, namespace, o.Ref, f.Clock.Now().In(f.ControllerZone()))
-	if err != nil {
-		return pick.Explain(ctx, f, o.Ref, "reading the history of", err)
-	}
-	ticks := cronjob.History(observed)
 	if o.Last > 0 {
-		ticks = ticks[max(0, len(ticks)-o.Last):]
-	}
-	zone := time.UTC
-	if s := observed.Rules.Schedule(); s != nil && s.Zone() != nil && !o.UTC {
-		zone = s.Zone()
-	}
-	entries := make([]Entry, len(ticks))
-	for i, t := range ticks {
-		entries[i] = entry(observed.CronJob.Name, t, zone)
+		entries = entries[max(0, len(entries)-o.Last):]
 	}
 	if o.Output != "" {
 		return printer.Records(f.Streams.Out, o.Output, entries, func(e Entry) string { return e.Due.UTC().Format(time.RFC3339) })
@@ -120,11 +112,79 @@ func Run(ctx context.Context, o *Options) error {
 		f.Printf("%s has not been due yet.\n", o.Ref)
 		return nil
 	}
-	table := printer.NewTable(f.Streams.Out, []string{"DUE", "OUTCOME", "JOB", "LATENESS", "DURATION", "WHY"})
+	table := printer.NewTable(f.Streams.Out, []string{"DUE", "OUTCOME", "JOB", "LATENESS", "DURATION", "WHY", "RESULT", "EXIT"})
 	for _, e := range entries {
-		table.Row(dueCell(e), e.Outcome, e.Job, e.Lateness, e.Duration, e.Why)
+		exit := ""
+		if e.ExitCode != nil {
+			exit = fmt.Sprint(*e.ExitCode)
+		}
+		table.Row(dueCell(e), e.Outcome, e.Job, e.Lateness, e.Duration, e.Why, e.Result, exit)
 	}
 	return table.Flush()
+}
+
+// load merges the CronJob's run history with its live and archived Jobs.
+func (o *Options) load(ctx context.Context) ([]Entry, error) {
+	const defaultJobs = 50
+	f := o.Factory
+	source, err := datasource.Open(f)
+	if err != nil {
+		return nil, err
+	}
+	defer source.Close()
+	namespace, err := f.Namespace()
+	if err != nil {
+		return nil, err
+	}
+	runs, runsErr := source.CronRuns(ctx, query.RefOf(namespace, o.Ref), query.Filter{Limit: max(defaultJobs, o.Last)})
+	observed, _, err := workload.Observe(ctx, source.Client, namespace, o.Ref, f.Clock.Now().In(f.ControllerZone()))
+	switch {
+	case apierrors.IsNotFound(err) && len(runs) > 0:
+		f.Printf("%s no longer exists; these are its recorded Jobs.\n", o.Ref)
+		return addRuns(nil, o.Ref.Name, runs, nil, time.UTC), nil
+	case err != nil:
+		return nil, pick.Explain(ctx, f, o.Ref, "reading the history of", err)
+	case runsErr != nil:
+		f.Printf("Warning: older runs and exit codes may be missing: %v\n", runsErr)
+	}
+	zone := time.UTC
+	if s := observed.Rules.Schedule(); s != nil && s.Zone() != nil && !o.UTC {
+		zone = s.Zone()
+	}
+	var entries []Entry
+	for _, t := range cronjob.History(observed) {
+		entries = append(entries, entry(o.Ref.Name, t, zone))
+	}
+	return addRuns(entries, o.Ref.Name, runs, observed.Children, zone), nil
+}
+
+// addRuns gives the entries the exit codes of their Jobs, and adds an entry for each other Job.
+func addRuns(entries []Entry, cronJob string, runs []query.Run, live []cronjob.Child, zone *time.Location) []Entry {
+	results := map[query.State]cronjob.Result{query.Succeeded: cronjob.Complete, query.Failed: cronjob.Failed, query.Canceled: cronjob.Gone}
+	recorded := len(entries)
+	for _, run := range slices.Backward(runs) {
+		if i := slices.IndexFunc(entries[:recorded], func(e Entry) bool { return e.Job == run.Name }); i >= 0 {
+			entries[i].ExitCode = run.ExitCode
+			continue
+		}
+		e := Entry{Count: 1, Outcome: "started", Job: run.Name, Result: string(results[run.State]), ExitCode: run.ExitCode}
+		due, backfill := cronjob.ParseJobName(cronJob, run.Name)
+		if backfill {
+			e.Why = "backfill"
+		} else if due.IsZero() {
+			due, e.Why = cmp.Or(run.Start, run.End), "started manually"
+			if i := slices.IndexFunc(live, func(j cronjob.Child) bool { return j.Name == run.Name }); i >= 0 {
+				due = live[i].Created // a suspended Job has no start time
+			}
+		}
+		e.Due, e.Through = due.In(zone), due.In(zone)
+		if !run.Start.IsZero() && !run.End.IsZero() {
+			e.Duration = run.End.Sub(run.Start).Truncate(time.Second).String()
+		}
+		entries = append(entries, e)
+	}
+	slices.SortStableFunc(entries, func(a, b Entry) int { return a.Due.Compare(b.Due) })
+	return entries
 }
 
 func entry(name string, t cronjob.Tick, zone *time.Location) Entry {

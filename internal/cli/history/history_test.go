@@ -31,6 +31,8 @@ func world() []runtime.Object {
 	return []runtime.Object{
 		hourly,
 		DueAt(hourly, 9*time.Hour, Running(1, 0, 0)),
+		DueAt(hourly, -time.Hour, Complete(time.Minute), func(j *batchv1.Job) { j.Name = "hourly-b1-15778020" }),
+		DueAt(hourly, 90*time.Minute, func(j *batchv1.Job) { j.Name = "by-hand" }),
 		CronJob("refused", "0 * * * *", InZone("UTC")),
 		CronJob("new", "@yearly", InZone("UTC")),
 		CronJob("paused", "* * * * *", InZone("UTC"), func(c *batchv1.CronJob) { c.Spec.Suspend = ptr.To(true) }),

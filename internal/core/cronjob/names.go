@@ -3,8 +3,12 @@
 package cronjob
 
 import (
+	"regexp"
 	"strconv"
+	"strings"
 	"time"
+
+	"k8s.io/apimachinery/pkg/util/validation"
 )
 
 // JobName returns the name of the Job for a scheduled time. It is what makes a second start of the same scheduled time impossible, whoever
@@ -22,4 +26,23 @@ func minute(due time.Time) int64 { return due.Unix() / 60 }
 // at most 63, which leaves ten: "m" and the milliseconds since 1970 in base 36.
 func TriggerName(cronJob string, now time.Time) string {
 	return cronJob + "-m" + strconv.FormatInt(now.UnixMilli(), 36)
+}
+
+var jobSuffix = regexp.MustCompile(`^(-b[0-9a-z]+)?-([0-9]{8}|[0-9a-z]{5})$`)
+
+// ParseJobName reverses JobName and Backfill.JobName, to the minute. It returns the zero time for any other name.
+func ParseJobName(cronJob, job string) (due time.Time, backfill bool) {
+	match := jobSuffix.FindStringSubmatch(strings.TrimPrefix(job, cronJob))
+	if match == nil {
+		return time.Time{}, false
+	}
+	base, backfill := 10, match[1] != ""
+	if len(match[2]) == 5 {
+		if !backfill || len(job)+3 <= validation.DNS1123LabelMaxLength { // the decimal form would have fit
+			return time.Time{}, false
+		}
+		base = 36
+	}
+	minutes, _ := strconv.ParseInt(match[2], base, 64) // the pattern admits only valid numbers
+	return time.Unix(minutes*60, 0).UTC(), backfill
 }

@@ -39,6 +39,8 @@ const (
 	AnnotationDayMatch = "drover.dev/day-match"
 	// AnnotationNotify names the notification targets of a CronJob. It does not affect scheduling.
 	AnnotationNotify = "drover.dev/notify"
+	// AnnotationNotifyAfter is the run time after which those targets are notified.
+	AnnotationNotifyAfter = "drover.dev/notify-after"
 	// AnnotationPruneTerminated set to "true" counts a Volcano CronJob's Terminated Jobs toward failedJobsHistoryLimit.
 	AnnotationPruneTerminated = "drover.dev/prune-terminated"
 	// AnnotationScheduledBy hands a batch/v1 CronJob to Drover; see IsAdopted.
@@ -58,7 +60,7 @@ var schedulingAnnotations = []string{
 
 // known lists every drover.dev annotation that is valid on a CronJob.
 var known = slices.Concat(schedulingAnnotations, []string{
-	AnnotationPruneTerminated, AnnotationScheduledBy, AnnotationSuspend, AnnotationNotify, LedgerAnnotation, BackfillAnnotation,
+	AnnotationPruneTerminated, AnnotationScheduledBy, AnnotationSuspend, AnnotationNotify, AnnotationNotifyAfter, LedgerAnnotation, BackfillAnnotation,
 })
 
 // Bounds and defaults of annotations.

@@ -1,0 +1,99 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package e2e
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/wait"
+
+	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/testutil/plane"
+)
+
+// cronCLI runs drover commands in one namespace of a cluster.
+type cronCLI struct {
+	t         *testing.T
+	p         *plane.Plane
+	namespace string
+}
+
+func (c cronCLI) run(stdin string, args ...string) string {
+	c.t.Helper()
+	var stderr bytes.Buffer
+	cmd := plane.Command(c.t, append([]string{"--kubeconfig", c.p.Kubeconfig, "-n", c.namespace}, args...)...)
+	cmd.Stdin, cmd.Stderr = strings.NewReader(stdin), &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		c.t.Fatalf("drover %q: %v\n%s%s", args, err, out, &stderr)
+	}
+	return string(out)
+}
+
+// await repeats a command until its output matches the pattern.
+func (c cronCLI) await(pattern string, args ...string) {
+	c.t.Helper()
+	var out string
+	if wait.PollUntilContextTimeout(c.t.Context(), 500*time.Millisecond, outcomeLimit, true, func(context.Context) (bool, error) {
+		out = c.run("", args...)
+		return regexp.MatchString("(?s)"+pattern, out)
+	}) != nil {
+		c.t.Fatalf("drover %q does not print %s, but:\n%s", args, pattern, out)
+	}
+}
+
+// backdate sets the lastScheduleTime of a CronJob.
+func (c cronCLI) backdate(object string, last time.Time) {
+	c.t.Helper()
+	c.run("", "kubectl", "patch", object, "--subresource=status", "--type=merge", "-p", fmt.Sprintf(`{"status":{"lastScheduleTime":%q}}`, last.UTC().Format(time.RFC3339)))
+}
+
+func TestCronJobsNextToTheBuiltInController(t *testing.T) {
+	t.Parallel()
+	in := install(t, "base")
+	cli := cronCLI{t, in.p, "default"}
+	in.kubectl("label", "namespace", "default", "drover.dev/managed=true")
+	in.startBuiltIn("job")
+	in.startBuiltIn("cronjob")
+	for _, name := range []string{"observed", "adopted"} {
+		in.kubectl("create", "cronjob", name, "--schedule=@every 1h", "--image=busybox", "--", "true")
+	}
+	in.kubectl("annotate", "cronjobs", "--all", "drover.dev/catch-up=all")
+	cli.run("", "adopt", "adopted", "--timeout=0")
+	// Three runs are overdue. The built-in controller starts the latest, and Drover starts all.
+	last := time.Now().Add(-210 * time.Minute)
+	cli.backdate("cronjob/observed", last)
+	cli.backdate("cronjob/adopted", last)
+	name := func(cron string, hours time.Duration) string { return cronjob.JobName(cron, last.Add(hours*time.Hour)) }
+	r := in.startDrover("--manage=marked", "--leader-elect=false")
+
+	cli.await("scheduled by the built-in controller.*"+name("observed", 3)+"; Complete.*catch-up has no effect", "explain", "cronjob/observed")
+	cli.await("adopted and scheduled by Drover.*0 active Jobs(.*; Complete){3}", "explain", "cronjob/adopted")
+	r.awaitEndpoint(t, "/metrics", `drover_cronjob_last_success_timestamp_seconds{cronjob="observed",kind="cronjob",namespace="default"}`)
+
+	cli.run("", "release", "adopted")
+	cli.run("", "adopt", "observed", "--timeout="+outcomeLimit.String())
+	cli.run("", "suspend", "cronjob/observed")
+	cli.await("suspended by the annotation", "explain", "cronjob/observed")
+	cli.await("scheduled by the built-in controller", "explain", "cronjob/adopted")
+	cli.await("^"+strings.Join([]string{name("adopted", 1), name("adopted", 2), name("adopted", 3), name("observed", 3)}, " ")+"$",
+		"kubectl", "get", "jobs", "-o", "jsonpath={.items[*].metadata.name}")
+}
+
+func TestCronJobWithFullAnnotationsGetsItsStatus(t *testing.T) {
+	t.Parallel()
+	p := plane.Start(t, plane.Options{})
+	cron := restingCronJob("full")
+	cron.Spec.Schedule, cron.Annotations = "@every 1s", map[string]string{"a": strings.Repeat("x", 256<<10-1)}
+	if _, err := p.Client().BatchV1().CronJobs("default").Create(t.Context(), cron, metav1.CreateOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	cronCLI{t, p, "default"}.await("[1-9] active Job.*256 KiB", "explain", "cronjob/full")
+}

@@ -184,6 +184,9 @@ func show(ctx context.Context, o *Options, src *query.Source, w *query.Workload)
 	if err := selected.add(ctx, o, src, w); err != nil {
 		return err
 	}
+	if len(selected.sources) == 0 && w.Archived && (!o.Failed || w.State != query.Succeeded) {
+		return &command.Error{Err: errors.New("not found: it was deleted, and the run archive has no matching logs"), Code: command.ExitDeleted}
+	}
 	if len(selected.sources) == 0 {
 		return o.nothing(w.Object, selected.pods)
 	}

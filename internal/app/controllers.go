@@ -75,6 +75,9 @@ func NewControllers(cfg config.Controllers, rc *rest.Config, log *slog.Logger) (
 	if err := c.newVolcano(cfg, client, rc); err != nil {
 		return nil, err
 	}
+	if err := c.addNotifier(cfg, client, rc); err != nil {
+		return nil, err
+	}
 	return c, nil
 }
 

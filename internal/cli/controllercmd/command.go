@@ -18,6 +18,7 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 	"k8s.io/klog/v2"
 
+	"github.com/drover-dev/drover/internal/cli/notify"
 	"github.com/drover-dev/drover/internal/cli/release"
 	"github.com/drover-dev/drover/internal/core/job"
 )
@@ -100,7 +101,7 @@ Exit codes: 0 stopped by a signal, 1 failed, 2 invalid usage.`,
 	o.addControllerFlags(cmd.Flags())
 	o.addWebhookFlags(cmd.Flags())
 	o.addProcessFlags(cmd.Flags())
-	cmd.AddCommand(newPrepareUninstall(o))
+	cmd.AddCommand(newPrepareUninstall(o), notify.NewCommand(nil))
 	return cmd
 }
 

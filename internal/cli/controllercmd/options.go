@@ -16,6 +16,7 @@ import (
 	"github.com/drover-dev/drover/internal/app"
 	"github.com/drover-dev/drover/internal/config"
 	"github.com/drover-dev/drover/internal/core/job"
+	"github.com/drover-dev/drover/internal/notify"
 )
 
 // Values of --log-format.
@@ -110,6 +111,11 @@ func (o *Options) complete(f *pflag.FlagSet) error {
 	}
 	if o.LogFormat != formatText && o.LogFormat != formatJSON {
 		errs = append(errs, fmt.Errorf("--log-format: %q is not known; use %q or %q", o.LogFormat, formatText, formatJSON))
+	}
+	if file := o.Controllers.NotifyConfig; file != "" {
+		if _, err := notify.LoadTargets(file); err != nil {
+			errs = append(errs, fmt.Errorf("--notify-config: %w", err))
+		}
 	}
 	if o.SyncTimeout < 0 {
 		errs = append(errs, fmt.Errorf("--liveness-sync-timeout: %v is negative; 0 disables the check", o.SyncTimeout))

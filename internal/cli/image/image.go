@@ -15,6 +15,7 @@ import (
 	"github.com/drover-dev/drover/internal/cli/command"
 	"github.com/drover-dev/drover/internal/node/image/store"
 	"github.com/drover-dev/drover/internal/node/rootless"
+	"github.com/drover-dev/drover/internal/standalone"
 )
 
 // NewCommand returns the command. nodeDir returns the node's directory in the data directory.
@@ -45,11 +46,24 @@ func (c commands) openForWriting() (*store.Store, error) {
 	if err != nil {
 		return nil, err
 	}
+	dataDir := standalone.Dir(filepath.Dir(dir))
 	// Layers that root unpacks are unusable in a rootless cluster, and its user could not delete them.
 	if info, err := os.Stat(dir); err == nil {
 		if stat, ok := info.Sys().(*syscall.Stat_t); ok && int(stat.Uid) != os.Geteuid() {
 			return nil, fmt.Errorf("%s belongs to user %d; run this command as that user", dir, stat.Uid)
 		}
+	}
+	// "drover up" rejects a non-empty directory that was not created as a data directory.
+	state, err := standalone.Inspect(dataDir)
+	if err == nil && !state.Exists {
+		err = standalone.Prepare(standalone.Config{Dir: dataDir})
+	}
+	if err != nil {
+		return nil, err
+	}
+	// The re-executed process would otherwise default to root's data directory.
+	if err := os.Setenv("DROVER_DATA_DIR", string(dataDir)); err != nil {
+		return nil, err
 	}
 	if err := rootless.Enter(dir); err != nil {
 		return nil, err

@@ -48,7 +48,7 @@ func newFixture(t *testing.T) *fixture {
 	f := &fixture{t: t, root: filepath.Join(t.TempDir(), "odd, name:")}
 	img := registry.With(t, registry.Busybox(t), registry.File{Name: "data/deleted"}, registry.File{Name: "data/replaced/old"})
 	img = registry.With(t, img, registry.File{Name: "data/.wh.deleted"}, registry.File{Name: "data/replaced/.wh..wh..opq"},
-		registry.File{Name: "data/replaced/new"}, registry.File{Name: "link", Link: "/missing"})
+		registry.File{Name: "data/replaced/new"}, registry.File{Name: "link", Link: "/tmp"})
 	var err error
 	f.images, err = store.Open(store.Config{Dir: filepath.Join(f.root, "images")})
 	f.check(err)

@@ -36,7 +36,7 @@ func launch(cfg *Config, s *streams) (*os.Process, error) {
 		defer closeFDs(console)
 		args = append(args, "--console-socket", dir+consoleSocket)
 	}
-	err := run(append(args, cfg.ID), s.child)
+	err := run(append(args, cfg.ID), s.child, cfg.Exec)
 	closeFDs(s.child[:]...)
 	if err != nil {
 		return nil, runtimeError(err, s.output[stderr])
@@ -78,13 +78,15 @@ func runtimeError(err error, stderrFD int) error {
 // deleteContainer kills what is left of the container and removes its cgroups. If this fails, Drover tries again on removal.
 func deleteContainer(cfg *Config) {
 	if !cfg.Exec {
-		_ = run(slices.Concat(cfg.Runtime, []string{"delete", "--force", cfg.ID}), [3]int{0, 1, 2})
+		_ = run(slices.Concat(cfg.Runtime, []string{"delete", "--force", cfg.ID}), [3]int{0, 1, 2}, false)
 	}
 }
 
-func run(args []string, stdio [3]int) error {
+// run runs the runtime. An exec needs newSession to be killed as a group, because crun does not give it a session of its own.
+func run(args []string, stdio [3]int, newSession bool) error {
 	pid, err := syscall.ForkExec(args[0], args, &syscall.ProcAttr{
 		Env:   os.Environ(),
+		Sys:   &syscall.SysProcAttr{Setsid: newSession},
 		Files: []uintptr{uintptr(stdio[0]), uintptr(stdio[1]), uintptr(stdio[2])},
 	})
 	if err != nil {

@@ -129,8 +129,9 @@ func serveControl(process *os.Process, streams *streams) {
 			streams.resize(r.Rows, r.Columns)
 		}
 	}
-	if process.Kill() == nil {
-		_ = syscall.Kill(-process.Pid, syscall.SIGKILL)
+	// If Kill succeeds, the process had not been reaped, so the group was its own.
+	if group, err := syscall.Getpgid(process.Pid); process.Kill() == nil && err == nil && group > 1 {
+		_ = syscall.Kill(-group, syscall.SIGKILL)
 	}
 }
 

@@ -47,7 +47,7 @@ import (
 )
 
 // TestVolcanoJobsInRareSituations shares one plane between what needs more of the API server than a script can have. It does not run beside
-// other tests: ten thousand pods keep a small machine busy.
+// other tests: a thousand pods keep a small machine busy.
 func TestVolcanoJobsInRareSituations(t *testing.T) {
 	p := plane.Start(t, plane.Options{})
 	vc, err := client.New(p.Config)
@@ -471,11 +471,11 @@ func taintNode(pl *plane.Plane, p *vcPlay) {
 	p.until("the pods are gone", func() bool { return len(p.pods()) == 0 })
 }
 
-// makeThousands makes a Job of ten thousand pods, which no scheduler looks at, and counts what the API server is asked for until all
-// of them are there.
+// makeThousands creates an elastic Job of ten thousand pods that no scheduler handles. It must stop at the pending pod limit of a
+// standalone cluster, after about one request per pod.
 func makeThousands(pl *plane.Plane, p *vcPlay) {
 	p.t.Helper()
-	const pods = 10_000
+	const replicas, pods = 10_000, 1000
 	line := regexp.MustCompile(`(?m)^apiserver_request_total\{code="(\d+)",.*,group="(.*?)",resource="(.*?)",.*,subresource="(.*?)",verb="(.*?)",.*\} (\S+)$`)
 	writes := func(group, resource, subresource string) map[string]int { // by verb and code
 		text, err := p.kube.Discovery().RESTClient().Get().AbsPath("/metrics").DoRaw(p.ctx)
@@ -500,7 +500,7 @@ func makeThousands(pl *plane.Plane, p *vcPlay) {
 		return sum
 	}
 	podsBefore, jobsBefore, began := writes("", "pods", ""), writes(batch.GroupVersion.Group, "jobs", "status"), time.Now()
-	p.create(aJob("j", fmt.Sprintf(`schedulerName: nobody, minAvailable: 1, plugins: {env: []}, tasks: [{name: t, replicas: %d, template: {spec: {restartPolicy: Never, containers: [{C}]}}}]`, pods)))
+	p.create(aJob("j", fmt.Sprintf(`schedulerName: nobody, minAvailable: 1, plugins: {env: []}, tasks: [{name: t, replicas: %d, template: {spec: {restartPolicy: Never, containers: [{C}]}}}]`, replicas)))
 	p.becomes(fmt.Sprintf("Pending pending=%d", pods))
 	took := time.Since(began)
 	podsAfter, jobsAfter := writes("", "pods", ""), writes(batch.GroupVersion.Group, "jobs", "status")

@@ -50,7 +50,7 @@ linters:
       rules:
         all:
           deny:
-            - { pkg: sigs.k8s.io/controller-runtime, desc: "client-go is the level that must match (docs/adr/0001)" }
+            - { pkg: sigs.k8s.io/controller-runtime, desc: "client-go is the level that must match (ARCHITECTURE.md)" }
             - { pkg: github.com/pkg/errors, desc: "fmt.Errorf with %w" }
             - { pkg: github.com/stretchr/testify, desc: "the standard library and go-cmp" }
             - { pkg: io/ioutil, desc: "os and io" }

@@ -69,10 +69,12 @@ func refOf(r *http.Request) query.Ref {
 }
 
 func (c Config) session(r *http.Request) (any, error) {
-	namespaces, err := c.Source.Namespaces(r.Context())
-	session := map[string]any{"cluster": c.Cluster, "readOnly": c.Act == nil, "namespaces": namespaces, "pageSize": pageSize}
-	if err := c.Ping(r.Context()); err != nil {
-		session["problem"] = "The cluster is unreachable, so this page may be outdated: " + err.Error()
+	session := map[string]any{"cluster": c.Cluster, "readOnly": c.Act == nil, "pageSize": pageSize}
+	var err error
+	if problem := c.Ping(r.Context()); problem != nil {
+		session["problem"] = "The cluster is unreachable, so this page may be outdated: " + problem.Error()
+	} else {
+		session["namespaces"], err = c.Source.Namespaces(r.Context())
 	}
 	return session, err
 }

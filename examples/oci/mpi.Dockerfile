@@ -1,0 +1,4 @@
+FROM debian:12-slim
+RUN apt-get update \
+ && apt-get install -y --no-install-recommends openmpi-bin openssh-server python3-mpi4py \
+ && rm -rf /var/lib/apt/lists/* /etc/ssh/ssh_host_*

@@ -2,10 +2,13 @@
 # SPDX-License-Identifier: Apache-2.0
 # Runs Kubernetes' own Job and CronJob specs against `drover up`: first those that are on by default, then, with the gates of
 # workload-aware scheduling, those that need them. FOCUS narrows the first run down to specs whose text matches.
+# RUNTIME is host (the default) or oci. With oci, every image comes from a loopback registry.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 focus=${FOCUS:-'\[sig-apps\] (Job|CronJob)'}
 procs=${PROCS:-8}
+runtime=${RUNTIME:-host}
+[[ $runtime == host || $runtime == oci ]] || { echo "RUNTIME must be host or oci, not $runtime" >&2; exit 64; }
 
 if [[ ! -x bin/e2e.test || test/upstream-e2e/go.mod -nt bin/e2e.test ]]; then
 	echo "building Kubernetes' own specs (about five minutes when nothing is cached)" >&2
@@ -15,19 +18,30 @@ ginkgo=bin/ginkgo
 [[ -x $ginkgo ]] || (cd test/upstream-e2e && go build -o ../../$ginkgo github.com/onsi/ginkgo/v2/ginkgo)
 
 dir=$(mktemp -d "${TMPDIR:-/tmp}/drover-e2e.XXXXXX")
-plane=
+cluster=
 stop() {
-	[[ -z $plane ]] || { kill -TERM "$plane" 2>/dev/null && wait "$plane" || true; }
-	plane=
+	[[ -z $cluster ]] || { kill -TERM "$cluster" 2>/dev/null && wait "$cluster" || true; }
+	cluster=
 }
 trap 'stop; rm -rf "$dir"' EXIT
 
+flags=(--runtime "$runtime" --resolv-conf /dev/null)
+reports=$PWD/dist/e2e
+if [[ $runtime == oci ]]; then
+	hack/need.sh busybox-static crun runc
+	go build -o bin/ ./test/upstream-images
+	coproc bin/upstream-images # exits with this script, which holds its standard input
+	read -r registry <&"${COPROC[0]}"
+	flags+=(--registry-mirror "*=http://$registry")
+	reports+=/oci
+fi
+
 start() { # flags of drover up
-	rm -rf "$dir/plane"
-	bin/drover up --ephemeral --data-dir "$dir/plane" --port 0 "$@" >"$dir/up.log" 2>&1 &
-	plane=$!
-	until [[ -s $dir/plane/kubeconfig ]]; do
-		kill -0 "$plane" 2>/dev/null || { cat "$dir/up.log" >&2; exit 1; }
+	rm -rf "$dir/cluster"
+	bin/drover up --ephemeral --data-dir "$dir/cluster" --port 0 "${flags[@]}" "$@" >"$dir/up.log" 2>&1 &
+	cluster=$!
+	until [[ -s $dir/cluster/kubeconfig ]]; do
+		kill -0 "$cluster" 2>/dev/null || { cat "$dir/up.log" >&2; exit 1; }
 		sleep 0.2
 	done
 }
@@ -35,9 +49,9 @@ start() { # flags of drover up
 specs() { # name, focus, skip, flags of the specs
 	local name=$1 focus=$2 skip=$3
 	shift 3
-	mkdir -p dist/e2e
+	mkdir -p "$reports"
 	"$ginkgo" run --procs="$procs" --timeout=50m --no-color --focus="$focus" --skip="$skip" bin/e2e.test -- \
-		-kubeconfig "$dir/plane/kubeconfig" -provider=skeleton -minStartupPods=0 -report-dir="$PWD/dist/e2e/$name" "$@"
+		-kubeconfig "$dir/cluster/kubeconfig" -provider=skeleton -minStartupPods=0 -report-dir="$reports/$name" "$@"
 }
 
 start

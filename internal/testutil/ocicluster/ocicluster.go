@@ -8,12 +8,16 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 
 	"github.com/drover-dev/drover/internal/testutil/plane"
 	"github.com/drover-dev/drover/internal/testutil/registry"
 )
+
+// removalTimeout is the extra time that an ephemeral cluster gets to delete its unpacked images when it stops.
+const removalTimeout = 3 * time.Minute
 
 // Cluster is a running cluster.
 type Cluster struct {
@@ -30,6 +34,14 @@ func Start(tb testing.TB, options plane.Options, images map[string]v1.Image) *Cl
 	}
 	options.Args = append([]string{"--runtime=oci", "--registry-mirror=*=http://" + r.Host}, options.Args...)
 	p := plane.Start(tb, options)
+	tb.Cleanup(func() {
+		if p.Stop() == nil {
+			return
+		}
+		if err := p.Wait(removalTimeout); err != nil {
+			tb.Errorf("stopping the cluster: %v\n%s", err, p.Output())
+		}
+	})
 	options.Dir = p.Dir
 	return &Cluster{Plane: p, options: options}
 }

@@ -140,7 +140,7 @@ func TestADeletedRunKeepsItsAttemptsAndLogs(t *testing.T) {
 	ref := Ref{Kind: "job", Namespace: j.Namespace, Name: "j", UID: string(j.UID)}
 	d, err := ix.Detail(t.Context(), ref)
 	must(t, err)
-	if !d.Archived || ptr.Deref(d.ExitCode, 0) != 3 || len(d.Actions) > 0 || len(d.Attempts) != 1 || !strings.Contains(d.Explanation, "ended with 3") {
+	if !d.Archived || ptr.Deref(d.ExitCode, 0) != 3 || len(d.Actions) > 0 || len(d.Attempts) != 1 || !strings.Contains(d.Explanation, "exited with code 3") {
 		t.Fatalf("detail %+v", d)
 	}
 	if diff := cmp.Diff(map[State]string{Succeeded: "0", Failed: "1"}, d.Indexes); diff != "" {

@@ -47,7 +47,7 @@ func TestCommands(t *testing.T) {
 		"retry of what goes on": {
 			again.NewRetry,
 			[]string{"running", "--failed"},
-			"", "Error: retrying job.batch/running in namespace \"default\": it has not ended yet\nTry: drover wait running\n", command.ExitFailed, "",
+			"", "Error: retrying job.batch/running in namespace \"default\": it has not finished yet\nTry: drover wait running\n", command.ExitFailed, "",
 		},
 		"retry of everything": {
 			again.NewRetry,

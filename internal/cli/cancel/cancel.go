@@ -69,7 +69,7 @@ func Run(ctx context.Context, o *Options) error {
 		object, err := ref.Kind.Open(client, namespace).Get(ctx, ref.Name, metav1.GetOptions{})
 		if err == nil {
 			if s := ref.Kind.Summarize(object); s.Outcome.Ended() {
-				return ref.String() + " has already ended (" + s.Status + ")", nil
+				return ref.String() + " has already finished (" + s.Status + ")", nil
 			}
 			err = ref.Kind.Command(ctx, client, object, string(batch.TerminateJobAction))
 		}

@@ -117,7 +117,7 @@ func (o *Options) change(ctx context.Context, kube kubernetes.Interface, client 
 	s := ref.Kind.Summarize(before)
 	switch {
 	case s.Outcome.Ended():
-		return "", fmt.Errorf("it has already ended (%s)%w", s.Status, errCannot)
+		return "", fmt.Errorf("it has already finished (%s)%w", s.Status, errCannot)
 	case s.Outcome == workload.Stopped && o.Suspend:
 		return "already suspended", nil
 	case s.Outcome != workload.Stopped && !o.Suspend:

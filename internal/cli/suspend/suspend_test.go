@@ -55,7 +55,7 @@ func TestCommands(t *testing.T) {
 		"what has ended cannot be suspended": {
 			suspend.NewCommand,
 			[]string{"done"},
-			"", "Error: suspending job.batch/done in namespace \"default\": it has already ended (Complete)\n", command.ExitFailed,
+			"", "Error: suspending job.batch/done in namespace \"default\": it has already finished (Complete)\n", command.ExitFailed,
 			"done:false pending:false running:false stopped:true ", 0,
 		},
 		"a mistyped name does not keep the others from being suspended": {

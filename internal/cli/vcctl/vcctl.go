@@ -68,7 +68,7 @@ func NewCommand(program string, env *Env) *cobra.Command {
 }
 
 func newVcctl(env *Env) *cobra.Command {
-	root := group("vcctl", "vcctl controls jobs, queues and flows of Volcano")
+	root := group("vcctl", "Manage Volcano Jobs, Queues and JobFlows")
 	jobs := group("job", "vcctl command line operation job")
 	jobs.AddCommand(
 		newRun(env, "run", vcctlFlags), newJobList(env), newJobView(env), newCommander(env, "suspend", "suspend", vcctlFlags),

@@ -147,7 +147,7 @@ func TestRun(t *testing.T) {
 			world: []runtime.Object{Job("pi"), Pod(Job("pi"), "pi-1", Ended(3)), Pod(Job("pj"), "pj-1", Ended(4))}, targets: []string{"pi"},
 			scenes: []scene{becomes(Job("pi", Failed(time.Second)))},
 			out:    "job.batch/pi Failed: BackoffLimitExceeded\n",
-			err:    "job.batch/pi: " + limit + "; pod pi-1: container main ended with 3\nTry: drover logs pi --failed\n", code: command.ExitFailed,
+			err:    "job.batch/pi: " + limit + "; pod pi-1: container main exited with code 3\nTry: drover logs pi --failed\n", code: command.ExitFailed,
 		},
 		"a Job that fails and is deleted at once has no logs to look at": {
 			world: []runtime.Object{Job("pi")}, targets: []string{"pi"},

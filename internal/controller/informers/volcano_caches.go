@@ -76,7 +76,7 @@ func NewVolcanoCaches(vc *client.Client, namespaces []string) (*VolcanoCaches, e
 	}
 	err := errors.Join(v.Jobs.SetTransform(slim.VCJob), v.Groups.SetTransform(slim.Unmanaged), v.Queues.SetTransform(slim.Unmanaged))
 	if err != nil {
-		return nil, fmt.Errorf("setting up the caches of Volcano's kinds: %w", err)
+		return nil, fmt.Errorf("setting up the Volcano informers: %w", err)
 	}
 	return v, nil
 }

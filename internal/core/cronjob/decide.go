@@ -232,7 +232,7 @@ func (d *decision) mayStart() bool {
 		if news {
 			d.emit(InvalidSchedule, c.Spec.Schedule, errNoDueTime)
 		}
-		d.because("the schedule has no due time")
+		d.because("the schedule never fires")
 		return false
 	}
 	return true

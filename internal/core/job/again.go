@@ -24,7 +24,7 @@ const (
 
 // Reasons why there is nothing to retry.
 var (
-	ErrGoesOn        = errors.New("it has not ended yet")
+	ErrGoesOn        = errors.New("it has not finished yet")
 	ErrNothingFailed = errors.New("nothing of it has failed")
 )
 

@@ -13,7 +13,7 @@ import (
 )
 
 // ErrNoFinishTime means that a Job's terminal condition has no lastTransitionTime.
-var ErrNoFinishTime = errors.New("the condition that ended the Job has no transition time")
+var ErrNoFinishTime = errors.New("the terminal condition has no transition time")
 
 // Expiry returns when a Job's TTL expires. limited is false if the Job is unfinished, has no TTL or is being deleted.
 // The only error is ErrNoFinishTime.
@@ -25,7 +25,7 @@ func Expiry(j *batchv1.Job) (at time.Time, limited bool, err error) {
 		return time.Time{}, false, nil
 	}
 	if final.LastTransitionTime.IsZero() {
-		return time.Time{}, false, fmt.Errorf("reading when Job %s/%s ended: %w", j.Namespace, j.Name, ErrNoFinishTime)
+		return time.Time{}, false, fmt.Errorf("reading when Job %s/%s finished: %w", j.Namespace, j.Name, ErrNoFinishTime)
 	}
 	return final.LastTransitionTime.Add(seconds(int64(*j.Spec.TTLSecondsAfterFinished))), true, nil
 }

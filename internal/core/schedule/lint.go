@@ -41,7 +41,7 @@ type Warning struct {
 func (s *Schedule) Lint(from, until time.Time) []Warning {
 	var l lint
 	if s.zoneName != "" {
-		l.warn(TrapZoneInside, "%s in a schedule is refused by the API server; set spec.timeZone instead.", s.zoneName)
+		l.warn(TrapZoneInside, "%s in a schedule is rejected by the API server; set spec.timeZone instead.", s.zoneName)
 	}
 	if s.every > 0 {
 		l.every(s)

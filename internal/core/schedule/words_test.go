@@ -83,7 +83,7 @@ func TestTrapsAreFound(t *testing.T) {
 		"the 31st":             {"4 4 31 * *", "UTC", Upstream, []string{"short-months: No run in February, April, June, September and November: there is no day 31. For the last day of each month run on days 28 to 31 and test for it in the Job itself."}},
 		"the 29th of February": {"4 4 29 2 *", "UTC", Upstream, []string{"short-months: No run in February of ordinary years: there is no day 29. For the last day of each month run on days 28 to 31 and test for it in the Job itself."}},
 		"text behind a star":   {"4 *-7 * * *", "UTC", Upstream, []string{`ignored-text: In the field hour, "*-7" is read as "*": what follows the hyphen, "7", has no effect.`}},
-		"a zone in the fields": {"TZ=Asia/Tokyo 4 4 * * *", "UTC", Upstream, []string{"zone-in-field: TZ=Asia/Tokyo in a schedule is refused by the API server; set spec.timeZone instead."}},
+		"a zone in the fields": {"TZ=Asia/Tokyo 4 4 * * *", "UTC", Upstream, []string{"zone-in-field: TZ=Asia/Tokyo in a schedule is rejected by the API server; set spec.timeZone instead."}},
 		"several times a minute": {"@every 10500ms", "UTC", Upstream, []string{
 			"elapsed-time: Counted from the run before, or from the creation, and not by the clock: the runs keep no time of day.",
 			"sub-minute: Jobs are named by the minute they are due in, so at most one a minute starts.",

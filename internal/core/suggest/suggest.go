@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package suggest finds what a mistyped word may have meant. It is pure.
+// Package suggest suggests corrections for mistyped words. It is pure.
 package suggest
 
 import (

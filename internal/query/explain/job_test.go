@@ -85,7 +85,7 @@ func TestExplainSaysWhyAJobIsWhereItIs(t *testing.T) {
   pods      0 active (0 ready), 0 succeeded, 2 failed
   failures  2; the Job fails with more than 6
   deadline  2026-03-01T12:09:00Z (in 9m)
-  failed    pod j-b: container main ended with 3
+  failed    pod j-b: container main exited with code 3
   now       failures in a row: 2; the next pod starts in 15s
 `,
 		},
@@ -156,7 +156,7 @@ func TestExplainSaysWhyAJobIsWhereItIs(t *testing.T) {
   done      0/1
   pods      1 active (0 ready), 0 succeeded, 0 failed
   failures  0, and 2 restarts; the Job fails with more than 6, or with 6 restarts of its running pods
-  failed    pod j-a: container main ended with 1, restarts: 2
+  failed    pod j-a: container main exited with code 1, restarts: 2
   now       active pods: 1 of 1
 `,
 		},
@@ -179,7 +179,7 @@ func TestExplainSaysWhyAJobIsWhereItIs(t *testing.T) {
   done      0/1
   pods      0 active (0 ready), 0 succeeded, 1 failed
   failures  1, and 1 restart; the Job fails with more than 1, or with 1 restart of its running pods
-  failed    pod j-a: container main ended with 3
+  failed    pod j-a: container main exited with code 3
 `,
 		},
 		"its only pod was deleted, and nobody knows of its restarts": {

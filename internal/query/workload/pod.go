@@ -126,7 +126,7 @@ func PodFailure(pod *corev1.Pod) string {
 		if last == nil || last.ExitCode == 0 {
 			continue
 		}
-		text := fmt.Sprintf("container %s ended with %d", s.Name, last.ExitCode)
+		text := fmt.Sprintf("container %s exited with code %d", s.Name, last.ExitCode)
 		switch {
 		case last.Reason != "" && last.Reason != "Error":
 			text += " (" + last.Reason + ")"
@@ -178,7 +178,7 @@ func PodHanging(pod *corev1.Pod) string {
 	if len(ended) == 0 || len(running) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("container %s has ended, %s runs on", strings.Join(ended, ", "), strings.Join(running, ", "))
+	return fmt.Sprintf("container %s has exited, %s is still running", strings.Join(ended, ", "), strings.Join(running, ", "))
 }
 
 // PodIndex returns the completion index of an Indexed Job's pod, and false for a pod without one.

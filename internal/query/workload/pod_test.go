@@ -42,13 +42,13 @@ func TestTheFailureIsToldNotTheSignalThatEndedTheNextTry(t *testing.T) {
 		now, last corev1.ContainerState
 		want      string
 	}{
-		"stopped in its next try":     {deleted, ended(143), ended(4), "container c ended with 4, restarts: 1"},
-		"killed in its next try":      {deleted, ended(137), ended(4), "container c ended with 4, restarts: 1"},
-		"failed in its next try":      {deleted, ended(5), ended(4), "container c ended with 5"},
-		"stopped after a success":     {deleted, ended(143), ended(0), "container c ended with 143"},
-		"killed, and nobody deletes":  {nil, ended(137), ended(4), "container c ended with 137"},
-		"waits for its next try":      {nil, corev1.ContainerState{}, ended(4), "container c ended with 4, restarts: 1"},
-		"has succeeded in the second": {nil, ended(0), ended(4), "container c ended with 4, restarts: 1"},
+		"stopped in its next try":     {deleted, ended(143), ended(4), "container c exited with code 4, restarts: 1"},
+		"killed in its next try":      {deleted, ended(137), ended(4), "container c exited with code 4, restarts: 1"},
+		"failed in its next try":      {deleted, ended(5), ended(4), "container c exited with code 5"},
+		"stopped after a success":     {deleted, ended(143), ended(0), "container c exited with code 143"},
+		"killed, and nobody deletes":  {nil, ended(137), ended(4), "container c exited with code 137"},
+		"waits for its next try":      {nil, corev1.ContainerState{}, ended(4), "container c exited with code 4, restarts: 1"},
+		"has succeeded in the second": {nil, ended(0), ended(4), "container c exited with code 4, restarts: 1"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{DeletionTimestamp: test.deleted}, Status: corev1.PodStatus{

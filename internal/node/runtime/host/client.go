@@ -23,7 +23,7 @@ import (
 
 // errSpawnerGone tells that the spawner ended before a request was settled. Whatever it had forked has either ended, too, or
 // has written its record.
-var errSpawnerGone = errors.New("the spawner process has ended")
+var errSpawnerGone = errors.New("the spawner process exited")
 
 // helloTimeout is how long a spawner may take to begin; an overloaded machine needs some of it.
 const helloTimeout = 30 * time.Second

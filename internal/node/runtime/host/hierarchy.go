@@ -106,7 +106,10 @@ func (h *hierarchies) useV2(mountPoint, parent string, privileged bool) {
 	}
 	inits := filepath.Join(dir, initsCgroup)
 	err := makeCgroup(inits)
-	if err == nil && mountPoint == cgroupv2.UnifiedMountpoint {
+	// Enabling controllers in a non-root cgroup with processes makes its subtree threaded, and no container could join it.
+	procs, _ := cgroups.ReadFile(filepath.Dir(dir), cgroups.CgroupProcesses)
+	populated := procs != "" && fileExists(filepath.Join(filepath.Dir(dir), "cgroup.type"))
+	if err == nil && !populated && mountPoint == cgroupv2.UnifiedMountpoint {
 		err = cgroupv2.CreateCgroupPath(inits, &cgroups.Cgroup{Resources: &cgroups.Resources{}}) // enables the controllers on the way
 	}
 	if err != nil {

@@ -29,6 +29,9 @@ func startWithHistory(tb testing.TB, samples []sample) *plane.Plane {
 	tb.Helper()
 	p := plane.Start(tb, plane.Options{Args: []string{"--controllers=-*", "--archive-retention=2000h"}})
 	w, err := archive.OpenWriter(tb.Context(), p.Dir)
+	for deadline := time.Now().Add(waitLimit); err != nil && time.Now().Before(deadline); time.Sleep(100 * time.Millisecond) {
+		w, err = archive.OpenWriter(tb.Context(), p.Dir) // the cluster was creating the schema
+	}
 	must(tb, err)
 	defer w.Close()
 	random, crons := rand.New(rand.NewPCG(1, 2)), p.Client().BatchV1().CronJobs("default")

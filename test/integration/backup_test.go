@@ -3,6 +3,7 @@
 package integration
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"os/exec"
@@ -23,6 +24,8 @@ func TestBackupUnderLoadRestores(t *testing.T) {
 	}
 	p := plane.Start(t, plane.Options{})
 	succeeds(t, drover(p.Dir, "run", "once", "--dir", work, "--wait", "--", "sh", "-c", "echo result | tee -a runs"))
+
+	succeeds(t, drover(p.Dir, "run", "deleted", "--rm", "--", "echo", "archived"))
 
 	var load sync.WaitGroup
 	started := make(chan struct{})
@@ -71,6 +74,12 @@ func TestBackupUnderLoadRestores(t *testing.T) {
 		if log := succeeds(t, drover(dir, "logs", "once")); log != "result\n" {
 			t.Errorf("restored log: %q", log)
 		}
+		poll(t, func(context.Context) error {
+			if log, _ := drover(dir, "logs", "deleted").CombinedOutput(); !strings.Contains(string(log), "archived\n") {
+				return fmt.Errorf("restored log of a deleted Job: %q", log)
+			}
+			return nil
+		})
 		noError(t, restored.Stop())
 		succeeds(t, drover(dir, "backup", file))
 	}

@@ -44,6 +44,7 @@ func TestStoreWithMissingFilesIsOpenedOrRejected(t *testing.T) {
 		if text := fails(t, plane.Command(t, "--data-dir", dir, "up")); !strings.Contains(text, "restore the data directory from a backup") {
 			t.Errorf("without %s, the error has no instructions:\n%s", lost, text)
 		}
+		fails(t, plane.Command(t, "--data-dir", dir, "backup", aside+".tar.gz")) // it would replace a good one
 		noError(t, os.Rename(aside, path))
 	}
 

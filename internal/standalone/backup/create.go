@@ -61,6 +61,11 @@ func writeCluster(ctx context.Context, w *tar.Writer, dir standalone.Dir, stagin
 	running := true
 	err := standalone.WhileStopped(dir, func() error {
 		running = false
+		for _, name := range []string{"snap/db", "wal"} {
+			if _, err := os.Stat(filepath.Join(dir.Etcd(), "data", "member", name)); err != nil {
+				return fmt.Errorf("the etcd store is incomplete, so no backup was written: %w", err)
+			}
+		}
 		return writeTrees(ctx, w, string(dir), "etcd/data/member", "etcd/complete")
 	})
 	if err == nil && running {

@@ -18,6 +18,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 )
 
@@ -77,6 +78,13 @@ func writeFile(w *tar.Writer, root, name string) error {
 	info, err := file.Stat()
 	if err != nil {
 		return err
+	}
+	if strings.HasPrefix(name, "node/logs/") { // the node may truncate a log meanwhile; rotation bounds its size
+		data, err := io.ReadAll(io.LimitReader(file, info.Size()))
+		if err != nil {
+			return err
+		}
+		return writeEntry(w, name, int64(len(data)), info.ModTime(), bytes.NewReader(data))
 	}
 	return writeEntry(w, name, info.Size(), info.ModTime(), file)
 }

@@ -47,7 +47,7 @@ func TestClusterRolesHaveLeastPrivilege(t *testing.T) {
 			if slices.Contains(slices.Concat(rule.APIGroups, rule.Resources, rule.Verbs), "*") {
 				t.Errorf("%s has a wildcard: %v", role.Name, rule)
 			}
-			if slices.Contains(rule.Resources, "customresourcedefinitions") && slices.Contains(rule.Verbs, "create") && role.Name != "drover-controller-crds" {
+			if slices.Contains(rule.Resources, "customresourcedefinitions") && slices.Contains(rule.Verbs, "create") && role.Name != "standalone:drover-controller-crds" {
 				t.Errorf("%s can create CRDs", role.Name)
 			}
 			if slices.Contains(rule.APIGroups, "admissionregistration.k8s.io") && slices.Contains(rule.Verbs, "update") {

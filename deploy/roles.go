@@ -18,6 +18,7 @@ import (
 var files embed.FS
 
 // ClusterRoles returns the ClusterRoles of all controllers. The standalone cluster grants them to its own controllers.
+// Their names get a prefix, so that the chart and the manifests can be installed on that cluster and removed again.
 func ClusterRoles() ([]rbacv1.ClusterRole, error) {
 	var roles []rbacv1.ClusterRole
 	for _, name := range []string{"base/rbac.yaml", "components/notifications/rbac.yaml", "components/install-crds/rbac.yaml", "overlays/volcano/rbac.yaml"} {
@@ -36,6 +37,7 @@ func ClusterRoles() ([]rbacv1.ClusterRole, error) {
 				return nil, fmt.Errorf("reading %s: %w", name, err)
 			}
 			if role.Kind == "ClusterRole" {
+				role.Name = "standalone:" + role.Name
 				roles = append(roles, role)
 			}
 		}

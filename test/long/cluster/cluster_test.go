@@ -32,6 +32,7 @@ const systemNamespace = "drover-system"
 type cluster struct {
 	t          *testing.T
 	kubeconfig string
+	cache      string // kubectl's cache directory
 	kube       kubernetes.Interface
 	server     *clientcmdapi.Cluster
 }
@@ -54,7 +55,7 @@ func startCluster(t *testing.T, version, controllers string) *cluster {
 		"--enable-aggregator-routing", // resolves Services to endpoints, so that no cluster IP is ever dialed
 		"--token-auth-file="+dir+"/tokens", "--authorization-mode=RBAC", "--enable-admission-plugins=OwnerReferencesPermissionEnforcement",
 		"--service-account-issuer=https://kubernetes.default.svc", "--service-account-key-file="+dir+"/sa.key", "--service-account-signing-key-file="+dir+"/sa.key")
-	c := &cluster{t: t, server: &clientcmdapi.Cluster{Server: "https://127.0.0.1:" + ports[2], CertificateAuthority: dir + "/apiserver.crt"}}
+	c := &cluster{t: t, cache: t.TempDir(), server: &clientcmdapi.Cluster{Server: "https://127.0.0.1:" + ports[2], CertificateAuthority: dir + "/apiserver.crt"}}
 	c.kubeconfig = c.writeKubeconfig(token)
 	eventually(t, func() error {
 		rc, err := clientcmd.BuildConfigFromFlags("", c.kubeconfig)
@@ -103,7 +104,7 @@ func (c *cluster) writeKubeconfig(token string) string {
 }
 
 func (c *cluster) tryKubectl(stdin string, args ...string) (string, error) {
-	return try(stdin, append([]string{plane.Binary(c.t), "--kubeconfig", c.kubeconfig, "kubectl", "--cache-dir=" + c.kubeconfig + ".cache"}, args...)...)
+	return try(stdin, append([]string{plane.Binary(c.t), "--kubeconfig", c.kubeconfig, "kubectl", "--cache-dir=" + c.cache}, args...)...)
 }
 
 func (c *cluster) kubectl(args ...string) string {

@@ -83,7 +83,7 @@ func runJobWithInstalled(t *testing.T, bin string) {
 	}
 	drover("up", "--detach", "--ephemeral", "--port=0")
 	defer drover("down")
-	drover("run", "--name=hello", "--", "echo", "installed")
+	drover("run", "hello", "--wait", "--", "echo", "installed")
 	if out := run(t, "env", "-C", dir, "KUBECONFIG="+dir+"/data/kubeconfig", bin+"/kubectl-drover", "logs", "job/hello"); !strings.Contains(out, "installed") {
 		t.Errorf("the Job's log is %q", out)
 	}
@@ -93,7 +93,7 @@ func runJobWithInstalled(t *testing.T, bin string) {
 func testChartWithImage(t *testing.T, packagedChart, image string) {
 	t.Helper()
 	p := plane.Start(t, plane.Options{Args: []string{"--runtime=oci", "--controllers=-*"}})
-	c := &cluster{t: t, kubeconfig: p.Kubeconfig, kube: p.Client()}
+	c := &cluster{t: t, kubeconfig: p.Kubeconfig, kube: p.Client(), cache: t.TempDir()}
 	defer func() {
 		if t.Failed() {
 			t.Log(c.tryKubectl("", "get", "pods,events", "-A"))

@@ -256,3 +256,12 @@ func TestStrictQueueDoesNotDeadlockOnQuotaUsedByGatedPods(t *testing.T) {
 	w.succeed("b")
 	w.expect("a Running 2/2", "b Completed 0/2")
 }
+
+func TestPreemptedGangIsNotReadmittedByOvercommit(t *testing.T) {
+	w := newWorld(t, 5)
+	w.queue("q", 0).Annotations[gang.PreemptionKey] = "true"
+	w.gang("long", 4)
+	w.settle()
+	w.job("urgent", urgent, task("t", 2, 2, 1))
+	w.expect("long Pending 0/0 preempted by ns/urgent, which has a higher priority; needs 4 CPUs at once, the node has 3 free; waiting for ns/urgent", "urgent Running 2/2")
+}

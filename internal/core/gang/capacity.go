@@ -111,10 +111,9 @@ func (c *capacity) limit(e *entry, name corev1.ResourceName) int64 {
 	if e.needsExactFit() || e.Priority > 0 || e.PodPriority > 0 || c.outranks(e, name) || contested && highest > e.PodPriority {
 		return c.total[name]
 	}
-	return c.overcommitted(name)
-}
-
-func (c *capacity) overcommitted(name corev1.ResourceName) int64 {
+	if e.PreemptedBy != "" { // it would get new pods at once, only to leave them Pending
+		return c.total[name]
+	}
 	return int64(min(float64(c.total[name])*c.Overcommit, 1<<62))
 }
 
@@ -178,7 +177,8 @@ func (c *capacity) allowsExtra(e *entry, want Share) bool {
 	}
 	for name, n := range e.pendingExtra(want.Pods).total().Amounts {
 		held := c.highest[name] == exclusive
-		if isQuotaOnly(name) || n == 0 || !held && !c.outranks(e, name) {
+		// Pod slots are exempt: every gang uses them, so one waiting gang would cap every elastic Job.
+		if isQuotaOnly(name) || name == corev1.ResourcePods || n == 0 || !held && !c.outranks(e, name) {
 			continue
 		}
 		for _, other := range c.elastic {
@@ -190,7 +190,7 @@ func (c *capacity) allowsExtra(e *entry, want Share) bool {
 			return false
 		}
 	}
-	return int64(want.Pods) <= c.overcommitted(corev1.ResourcePods)
+	return true
 }
 
 // shortage says which resource the nodes lack for an admitted group that has no pod bound.

@@ -38,6 +38,7 @@ func ForPods(pg *scheduling.PodGroup, pods []*corev1.Pod, released sets.Set[type
 	generated := isGenerated(pg)
 	if len(m.active) == 0 && (pg.Status.Phase == scheduling.GroupCompleted || generated && m.finished && g.PreemptedBy == "") {
 		g.Admitted = true
+		_, _, g.Incomplete = selectMinimum(&pg.Spec, m.succeeded, nil) // or a gang that failed in part would stay Running
 		return g, nil
 	}
 	var declared Amounts

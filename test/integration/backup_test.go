@@ -26,6 +26,15 @@ func TestBackupUnderLoadRestores(t *testing.T) {
 	succeeds(t, drover(p.Dir, "run", "once", "--dir", work, "--wait", "--", "sh", "-c", "echo result | tee -a runs"))
 
 	succeeds(t, drover(p.Dir, "run", "deleted", "--rm", "--", "echo", "archived"))
+	awaitArchivedLog := func(dir string) {
+		poll(t, func(context.Context) error {
+			if log, _ := drover(dir, "logs", "deleted").CombinedOutput(); !strings.Contains(string(log), "archived\n") {
+				return fmt.Errorf("restored log of a deleted Job: %q", log)
+			}
+			return nil
+		})
+	}
+	awaitArchivedLog(p.Dir)
 
 	var load sync.WaitGroup
 	started := make(chan struct{})
@@ -74,12 +83,7 @@ func TestBackupUnderLoadRestores(t *testing.T) {
 		if log := succeeds(t, drover(dir, "logs", "once")); log != "result\n" {
 			t.Errorf("restored log: %q", log)
 		}
-		poll(t, func(context.Context) error {
-			if log, _ := drover(dir, "logs", "deleted").CombinedOutput(); !strings.Contains(string(log), "archived\n") {
-				return fmt.Errorf("restored log of a deleted Job: %q", log)
-			}
-			return nil
-		})
+		awaitArchivedLog(dir)
 		noError(t, restored.Stop())
 		succeeds(t, drover(dir, "backup", file))
 	}

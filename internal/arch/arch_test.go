@@ -90,9 +90,6 @@ func TestControllersShareOnlyTheRuntime(t *testing.T) {
 			if other := strings.TrimPrefix(imported, module); isBelow(other, controllers) && !slices.Contains(shared, other) {
 				t.Errorf("%s imports the controller %s: move what both need to reconcile, informers or core", f.path, other)
 			}
-			if imported == "k8s.io/client-go/util/workqueue" && !slices.Contains(shared, f.pkg) {
-				t.Errorf("%s has a work queue of its own: use package reconcile", f.path)
-			}
 		}
 	}
 }

@@ -38,7 +38,8 @@ import (
 	"github.com/drover-dev/drover/internal/testutil/plane"
 )
 
-const untilPause = 200 * time.Millisecond
+// until polls with backoff, because each poll starts the binary.
+const firstUntilPause, maxUntilPause = 200 * time.Millisecond, 1500 * time.Millisecond
 
 // turns are for tests that keep a plane of their own busy, two at a time. All others that are parallel wait more than they work: make test
 // runs more of them at once than there are cores.
@@ -157,7 +158,7 @@ func until(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Check(err)
 	ctx, cancel := context.WithTimeout(context.Background(), outcomeLimit)
 	defer cancel()
-	for {
+	for pause := firstUntilPause; ; pause = min(pause*5/4, maxUntilPause) {
 		cmd := exec.CommandContext(ctx, "drover", inNamespace(ts, args[1:])...)
 		cmd.Path = filepath.Join(strings.SplitN(ts.Getenv("PATH"), string(os.PathListSeparator), 2)[0], "drover")
 		cmd.Dir = ts.Getenv("WORK")
@@ -170,7 +171,7 @@ func until(ts *testscript.TestScript, neg bool, args []string) {
 		select {
 		case <-ctx.Done():
 			ts.Fatalf("drover %q still does not print %s after %s, but (%v):\n%s", args[1:], args[0], outcomeLimit, err, output)
-		case <-time.After(untilPause):
+		case <-time.After(pause):
 		}
 	}
 }

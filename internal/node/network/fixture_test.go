@@ -89,7 +89,7 @@ func must(t *testing.T, err error) {
 // eventually waits until the result of get contains want.
 func eventually(t *testing.T, want string, get func() string) {
 	t.Helper()
-	for start := time.Now(); ; time.Sleep(10 * time.Millisecond) {
+	for start := time.Now(); t.Context().Err() == nil; time.Sleep(10 * time.Millisecond) {
 		if got := get(); strings.Contains(got, want) {
 			return
 		} else if time.Since(start) > deadline {

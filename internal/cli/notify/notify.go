@@ -57,9 +57,14 @@ Define targets in ` + notify.FileName + ` in ` + location + `:
       url: https://hooks.example.com/drover
       logLines: 20
 
-Then select them on a workload with the annotation "` + notify.TargetsKey + `: ops".`,
-		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+Then select them on a workload with the annotation "` + notify.TargetsKey + `: ops".
+
+Exit codes:
+    0  every test message was delivered
+    1  the file is invalid, or a delivery failed`,
+		Example: "  drover notify test ops",
+		Args:    cobra.NoArgs,
+		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(test)
 	return cmd

@@ -32,7 +32,7 @@ func TestDashboard(t *testing.T) {
 	b.see(".log", "unexpected <img src=x>")
 	b.screenshot("run")
 	b.await("dispatchEvent(new KeyboardEvent('keydown', {key: '/'}))") // press would also type the slash
-b.press("UNEXP")
+	b.press("UNEXP")
 	b.see(".log mark", "unexp")
 	b.await("document.querySelectorAll('[data-line]').length == 1 && location.hash.includes('UNEXP')")
 	b.act("Retry")

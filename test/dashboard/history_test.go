@@ -75,8 +75,14 @@ func finishedJob(cron *batchv1.CronJob, start, end time.Time, failed bool) *batc
 
 func TestArchivedHistory(t *testing.T) {
 	p := startWithHistory(t, []sample{
-		{"database-backup", 6, 0, 55, 0}, {"import-orders", 1, 15, 18, 7}, {"rebuild-index", 4, 30, 80, 13}, {"rotate-logs", 12, 5, 6, 0},
-		{"sales-report", 8, 0, 35, 0}, {"sync-inventory", 2, 40, 25, 0}, {"train-forecast", 12, 20, 190, 0}, {"warm-cache", 3, 50, 12, 0},
+		{"database-backup", 6, 0, 55, 0},
+		{"import-orders", 1, 15, 18, 7},
+		{"rebuild-index", 4, 30, 80, 13},
+		{"rotate-logs", 12, 5, 6, 0},
+		{"sales-report", 8, 0, 35, 0},
+		{"sync-inventory", 2, 40, 25, 0},
+		{"train-forecast", 12, 20, 190, 0},
+		{"warm-cache", 3, 50, 12, 0},
 	})
 	b := newBrowser(t)
 	b.open(startUI(t, "--data-dir", p.Dir))

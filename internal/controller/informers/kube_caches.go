@@ -36,9 +36,6 @@ func NewKubeCaches(client kubernetes.Interface, resync time.Duration, namespaces
 // Unshared returns caches of the same namespaces that share nothing with k.
 func (k *KubeCaches) Unshared() *KubeCaches { return NewKubeCaches(k.client, k.resync, k.namespaces) }
 
-// Partial reports whether only some namespaces are watched.
-func (k *KubeCaches) Partial() bool { return len(k.namespaces) > 0 }
-
 // Start runs the requested informers until stop is closed. It does not block.
 func (k *KubeCaches) Start(stop <-chan struct{}) {
 	k.whole.Start(stop)
@@ -117,9 +114,6 @@ func (k *KubeCaches) StatefulSets() cache.SharedIndexInformer {
 		return f.Apps().V1().StatefulSets().Informer()
 	})
 }
-
-// Nodes returns the shared informer for Nodes.
-func (k *KubeCaches) Nodes() cache.SharedIndexInformer { return k.whole.Core().V1().Nodes().Informer() }
 
 // PriorityClasses returns the shared informer for PriorityClasses.
 func (k *KubeCaches) PriorityClasses() cache.SharedIndexInformer {

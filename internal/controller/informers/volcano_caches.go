@@ -35,10 +35,12 @@ const (
 	CommandsOn    = "queue" // by the name of the queue that they name
 )
 
+// GroupIndexers index PodGroups by queue.
 var GroupIndexers = cache.Indexers{
 	GroupsOfQueue: func(o any) ([]string, error) { return []string{o.(*scheduling.PodGroup).Spec.Queue}, nil },
 }
 
+// CommandIndexers index Commands by target.
 var CommandIndexers = cache.Indexers{
 	CommandsFor: func(o any) ([]string, error) {
 		if key := CommandTarget(o.(*bus.Command)); key != "" {
@@ -107,6 +109,7 @@ func CommandQueue(c *bus.Command) string {
 	return c.TargetObject.Name
 }
 
+// Names reports whether ref refers to an object of this kind and API version.
 func Names(ref *metav1.OwnerReference, kind, version string) bool {
 	return ref != nil && ref.Kind == kind && ref.APIVersion == version
 }

@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// HostFilesystemAnnotation, set to "true" on a pod, makes the standalone node run it on the host's real file system instead of a
+	// HostFilesystemAnnotation set to "true" on a pod makes the standalone node run it on the host's real file system instead of a
 	// private overlay.
 	HostFilesystemAnnotation = "drover.dev/host-filesystem"
 	// WritesDiscarded is the condition of a host-runtime pod that changed files outside its volumes. Its message names them.

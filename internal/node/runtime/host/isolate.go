@@ -144,8 +144,8 @@ func (p *plan) restrictPath(path string, attrs uint64) spawner.Op {
 }
 
 // bindPath mounts source at target, both inside the container.
-func (p *plan) bindPath(source, target string) spawner.Op {
-	return p.setup.Do("mounting "+target, unix.SYS_MOUNT, p.str(source), p.str(target), zero, num(unix.MS_BIND|unix.MS_REC), zero)
+func (p *plan) bindPath(source, target string) {
+	p.setup.Do("mounting "+target, unix.SYS_MOUNT, p.str(source), p.str(target), zero, num(unix.MS_BIND|unix.MS_REC), zero)
 }
 
 func (p *plan) attr(a unix.MountAttr) spawner.Arg {

@@ -41,9 +41,9 @@ import (
 // until polls with backoff, because each poll starts the binary.
 const firstUntilPause, maxUntilPause = 200 * time.Millisecond, 1500 * time.Millisecond
 
-// turns are for tests that keep a plane of their own busy, two at a time. All others that are parallel wait more than they work: make test
+// turns are for tests that keep a cluster of their own busy, three at a time. All others that are parallel wait more than they work: make test
 // runs more of them at once than there are cores.
-var turns = make(chan struct{}, 2)
+var turns = make(chan struct{}, 3)
 
 // inTurn lets a test run beside others, when it is its turn.
 func inTurn(t *testing.T) {

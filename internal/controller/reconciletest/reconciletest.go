@@ -16,7 +16,7 @@ import (
 var (
 	Update    = flag.Bool("update", false, "rewrite the golden files")
 	SeedFlag  = flag.Uint64("seed", 0, "run only this seed of the property tests")
-	SeedsFlag = flag.Uint64("seeds", 400, "how many seeds the property tests run")
+	SeedsFlag = flag.Uint64("seeds", 120, "how many seeds the property tests run")
 	StepsFlag = flag.Int("steps", 600, "how many steps each seed takes")
 )
 

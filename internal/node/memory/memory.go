@@ -57,8 +57,9 @@ func Unmount(dir string) error {
 			return fmt.Errorf("unmounting %s: %w", dir, err)
 		}
 	}
-	if err := os.Remove(dir); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("removing what a tmpfs was mounted on: %w", err)
+	// A copy of a running cluster's data directory has files below the mount point.
+	if err := os.Remove(dir); err != nil && !errors.Is(err, os.ErrNotExist) && !errors.Is(err, unix.ENOTEMPTY) {
+		return fmt.Errorf("removing the tmpfs mount point: %w", err)
 	}
 	return nil
 }
@@ -69,7 +70,7 @@ func IsMounted(dir string) (bool, error) {
 	var fs unix.Statfs_t
 	for _, err := range []error{unix.Lstat(dir, &here), unix.Lstat(filepath.Dir(dir), &parent), unix.Statfs(dir, &fs)} {
 		if err != nil {
-			return false, fmt.Errorf("looking what is mounted at %s: %w", dir, err)
+			return false, fmt.Errorf("checking the mount at %s: %w", dir, err)
 		}
 	}
 	return here.Dev != parent.Dev && fs.Type == unix.TMPFS_MAGIC, nil

@@ -33,6 +33,11 @@ func OpenWriter(ctx context.Context, dataDir string) (*Writer, error) {
 	if err := os.MkdirAll(Dir(dataDir), 0o700); err != nil {
 		return nil, err
 	}
+	// SQLite would create a world-readable file, and gives its other files the same mode. An existing file must not be opened here:
+	// closing it would release this process's locks.
+	if file, err := os.OpenFile(databasePath(dataDir), os.O_CREATE|os.O_EXCL, 0o600); err == nil {
+		_ = file.Close() // empty
+	}
 	// A commit survives a crash of the process at once, and a power failure after Sync.
 	db, version, err := openDatabase(ctx, databasePath(dataDir), "_txlock=immediate&_pragma=synchronous(normal)&_pragma=journal_size_limit(8388608)")
 	if err != nil {

@@ -64,6 +64,9 @@ func (k *comingKinds) await(next http.Handler) http.Handler {
 			k.awaitSchemas(ctx, next, req)
 			defer k.wasRead()
 		case slices.Contains(k.groups, groupOf(path)):
+			if req.Method == http.MethodPost {
+				w = retryUnavailable{w}
+			}
 			select {
 			case <-k.read:
 			case <-ctx.Done():
@@ -73,6 +76,17 @@ func (k *comingKinds) await(next http.Handler) http.Handler {
 		}
 		next.ServeHTTP(w, req)
 	})
+}
+
+// retryUnavailable makes clients retry a 503. Mutating admission policies return it until they have parsed the list of schemas, and
+// nothing reports when that has happened.
+type retryUnavailable struct{ http.ResponseWriter }
+
+func (w retryUnavailable) WriteHeader(code int) {
+	if code == http.StatusServiceUnavailable {
+		w.Header().Set("Retry-After", "1")
+	}
+	w.ResponseWriter.WriteHeader(code)
 }
 
 func (k *comingKinds) wasRead() { k.readOnce.Do(func() { close(k.read) }) }

@@ -58,7 +58,7 @@ func Unmount(dir string) error {
 		}
 	}
 	// A copy of a running cluster's data directory has files below the mount point.
-	if err := os.Remove(dir); err != nil && !errors.Is(err, os.ErrNotExist) && !errors.Is(err, unix.ENOTEMPTY) {
+	if err := os.Remove(dir); err != nil && !errors.Is(err, os.ErrNotExist) && (!mounted || !errors.Is(err, unix.ENOTEMPTY)) {
 		return fmt.Errorf("removing the tmpfs mount point: %w", err)
 	}
 	return nil

@@ -202,7 +202,7 @@ func TestExplainSaysWhyAJobIsWhereItIs(t *testing.T) {
   done      0/1
   pods      1 active (1 ready), 0 succeeded, 0 failed
   failures  0; the Job fails with more than 6
-  waiting   pod j-a: container main has ended, side runs on
+  waiting   pod j-a: container main has exited, side is still running
   now       active pods: 1 of 1
 `,
 		},

@@ -27,19 +27,21 @@ async function refresh() {
   const request = ++latestRequest;
   const { page, params } = currentRoute();
   const view = [page, params.kind, params.name, params.uid].join();
+  let problem;
   try {
     const session = await call('session');
+    problem = session.problem;
     render('sidebar', sidebar(session));
     const content = await (pages.get(page) ?? overview)(params, session);
     if (request !== latestRequest) return;
-    render('problem', session.problem);
+    render('problem', problem);
     render('page', content);
     if (view !== shownView) scrollTo(0, 0);
     shownView = view;
     document.title = `${params.name ?? capitalize(page)} · Drover`;
   } catch (error) {
     if (request !== latestRequest) return;
-    render('problem', messageOf(error));
+    render('problem', problem ?? messageOf(error));
     if (view !== shownView) render('page', empty('This page could not be loaded. It is retried automatically.'));
   }
   if (!document.hidden) timer = setTimeout(refresh, refreshMillis);

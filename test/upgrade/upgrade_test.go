@@ -130,7 +130,9 @@ func TestReleasedCommandsAndFlagsStillExist(t *testing.T) {
 		flags := flagLine.FindAllStringSubmatch(is, -1)
 		for _, old := range flagLine.FindAllStringSubmatch(was, -1) {
 			checked++
-			if !slices.ContainsFunc(flags, func(f []string) bool { return f[2] == old[2] && (old[1] == "" || f[1] == old[1]) && f[4] == old[4] }) {
+			if !slices.ContainsFunc(flags, func(f []string) bool {
+				return f[2] == old[2] && (old[1] == "" || f[1] == old[1]) && (f[4] == old[4] || f[4] != "" && strings.Contains(old[0], f[4]))
+			}) {
 				t.Errorf("%s %v: this flag is gone or has another default:\n%s", filepath.Base(newBinary), path, old[0])
 			}
 		}

@@ -110,7 +110,7 @@ func TestStuckNamespacesDoNotDelayAnother(t *testing.T) {
 }
 
 func TestConcurrencyIsBounded(t *testing.T) {
-	for namespaces, want := range map[int]int32{1: 4, 1000: 4 + maxOvercommit} {
+	for namespaces, want := range map[int]int32{1: 2, 2: 4, 1000: 4 + maxOvercommit} {
 		synctest.Test(t, func(t *testing.T) {
 			var running atomic.Int32
 			q := startLoop(t, 4, func(ctx context.Context, _ string) error {

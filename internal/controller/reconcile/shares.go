@@ -10,9 +10,9 @@ const maxOvercommit = 256
 
 // shares divides a concurrency budget between namespaces, round-robin. W holds the waiting work of one namespace.
 //
-// A namespace that is alone may use the whole budget. Running work cannot be preempted, so every namespace is also
-// guaranteed an equal share (at least 1) even while others hold the whole budget. A fixed per-namespace cap would
-// not do: a few namespaces behind a slow webhook would fill the budget together.
+// One namespace may use half of the budget. Every request of its burst lengthens the API server's response time for the others.
+// That cap alone would let two namespaces behind a slow webhook fill the budget, and running work cannot be preempted. So every
+// namespace is also guaranteed an equal share (at least 1), even while others hold the whole budget.
 //
 // It is not safe for concurrent use.
 type shares[W any] struct {
@@ -50,7 +50,9 @@ func (s *shares[W]) start() *W {
 		return nil
 	}
 	guaranteed := max(1, s.budget/len(s.active))
-	i := slices.IndexFunc(s.ring, func(ns *share[W]) bool { return s.running < s.budget || ns.running < guaranteed })
+	i := slices.IndexFunc(s.ring, func(ns *share[W]) bool {
+		return 2*ns.running < s.budget && (s.running < s.budget || ns.running < guaranteed)
+	})
 	if i < 0 {
 		return nil
 	}

@@ -25,7 +25,10 @@ func (s *CacheTransformer) place(p *corev1.Pod) corev1.PodSpec {
 	if podstate.IsFinished(p) {
 		return spec
 	}
-	spec.Resources = s.requests.of(p)
+	spec.Resources = p.Spec.Resources
+	if len(p.Spec.Containers) > 0 { // a watch list transforms each pod twice
+		spec.Resources = s.requests.of(p)
+	}
 	spec.Priority, spec.PriorityClassName, spec.ActiveDeadlineSeconds = p.Spec.Priority, p.Spec.PriorityClassName, p.Spec.ActiveDeadlineSeconds
 	spec.SchedulingGates = p.Spec.SchedulingGates
 	if p.Spec.NodeName == "" && p.Annotations[batch.GroupNameKey] != "" && gang.JobOf(p) == nil {

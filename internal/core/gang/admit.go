@@ -48,6 +48,8 @@ func Admit(limits Limits, groups []Group) []Verdict {
 		for _, e := range a.order {
 			if e.Admitted == admitted && !e.satisfied {
 				a.grantMinimum(e)
+			} else if admitted && e.satisfied && e.Granted.Pods == 1 && e.Existing > 1 {
+				a.grantExtra(e) // a lone driver cannot finish, and free its room, without its gated executors
 			}
 		}
 	}

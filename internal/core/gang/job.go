@@ -42,8 +42,15 @@ func ForJob(pg *scheduling.PodGroup, job Job, pods []*corev1.Pod) Group {
 		bound = bound.with(task.PodSet, n.bound)
 	}
 	g.Min, g.Bound = g.Pods.total(), bound.total().Amounts
+	if g.Min.Pods > 0 && g.Existing == 0 && len(g.Missing) == 0 { // the minimum has finished, so the next pod must fit
+		for _, s := range missingExtra {
+			g.Min.Amounts = g.Min.Amounts.atLeast(s.Usage)
+		}
+	}
 	g.Pods, g.Missing = append(g.Pods, extra...), append(g.Missing, missingExtra...)
-	g.Unscheduled = g.Unscheduled.first(g.Min.Pods - started)
+	if !job.OneByOne { // otherwise extra pods cannot stand in for a task that starts later
+		g.Unscheduled = g.Unscheduled.first(g.Min.Pods - started)
+	}
 	g.OneByOne, g.PodPriority = job.OneByOne, job.PodPriority
 	g.Evicting = g.PreemptedBy != "" && g.Existing > 0
 	if g.Admitted || g.Evicting {

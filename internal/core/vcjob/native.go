@@ -225,7 +225,15 @@ func (t *turn) minCount() int32 {
 			outside++
 		}
 	}
-	return max(1, min(t.spec.MinAvailable, coming)-outside)
+	needed := t.spec.MinAvailable
+	if granted, limited := gang.Granted(t.o.Group); limited && granted.Pods < total(t.spec) && needed >= sumOfMinima(t.spec) {
+		for _, s := range t.minimum() {
+			if t.notReady(s.task) != "" { // keepGranted leaves room for these, so no other pod can stand in
+				needed -= s.n
+			}
+		}
+	}
+	return max(1, min(needed, coming)-outside)
 }
 
 // isMember reports whether p belongs to the Kubernetes PodGroup for this round. Pods from before a Job had one do not.

@@ -58,7 +58,7 @@ func (c *cluster) start(ctx context.Context) (err error) {
 	if c.dir, err = os.MkdirTemp("", "drover-bench."); err != nil {
 		return err
 	}
-	c.serverProcess, err = startProcess(nil, c.server, "up", "--ephemeral", "--data-dir", filepath.Dir(c.kubeconfig()), "--controllers=-*", "--archive-retention=0")
+	c.serverProcess, err = startProcess([]string{"GOGC=100"}, c.server, "up", "--ephemeral", "--data-dir", filepath.Dir(c.kubeconfig()), "--controllers=-*", "--archive-retention=0")
 	if err != nil {
 		return err
 	}

@@ -131,6 +131,7 @@ func Run(parts func(*Options) standalone.Parts) func(context.Context, *Options) 
 		if err := enterUserNamespace(o); err != nil {
 			return err
 		}
+		setMemoryDefaults()
 		child := inheritedPipe()
 		if child != nil {
 			// A process in the background must not hold a file system that somebody wants to unmount.

@@ -48,8 +48,8 @@ func Admit(limits Limits, groups []Group) []Verdict {
 		for _, e := range a.order {
 			if e.Admitted == admitted && !e.satisfied {
 				a.grantMinimum(e)
-			} else if admitted && e.satisfied && e.Granted.Pods == 1 && e.Existing > 1 {
-				a.grantExtra(e) // a lone driver cannot finish, and free its room, without its gated executors
+			} else if admitted && e.isStuckAlone() {
+				a.grantExtra(e)
 			}
 		}
 	}
@@ -78,6 +78,12 @@ type entry struct {
 	Group
 	verdict   *Verdict
 	satisfied bool // it has its minimum
+}
+
+// isStuckAlone reports whether e runs one pod and has no room reserved for a gated second one. A driver cannot finish, and free its room
+// for waiting groups, without an executor.
+func (e *entry) isStuckAlone() bool {
+	return e.satisfied && e.Granted.Pods == 1 && e.Existing > 1 && !e.Granted.covers(Share{Amounts: e.share(2).Amounts})
 }
 
 // account charges what e already holds to the limits, after taking back what it no longer needs.

@@ -48,15 +48,16 @@ func Admit(limits Limits, groups []Group) []Verdict {
 		for _, e := range a.order {
 			if e.Admitted == admitted && !e.satisfied {
 				a.grantMinimum(e)
-			} else if admitted && e.isStuckAlone() {
-				a.grantExtra(e)
+			} else if admitted && e.satisfied && e.Granted.Pods == 1 && e.Existing > 1 {
+				// A driver cannot finish, and free its room for waiting groups, without one executor.
+				a.grantExtra(e, min(2, e.Pods.count()))
 			}
 		}
 	}
 	for _, e := range a.order {
 		switch {
 		case e.satisfied:
-			a.grantExtra(e)
+			a.grantExtra(e, e.Pods.count())
 			e.verdict.Shortage = a.cluster.shortage(e)
 		case e.PreemptedBy != "":
 			e.verdict.Reason = ReasonPreempted
@@ -78,12 +79,6 @@ type entry struct {
 	Group
 	verdict   *Verdict
 	satisfied bool // it has its minimum
-}
-
-// isStuckAlone reports whether e runs one pod and has no room reserved for a gated second one. A driver cannot finish, and free its room
-// for waiting groups, without an executor.
-func (e *entry) isStuckAlone() bool {
-	return e.satisfied && e.Granted.Pods == 1 && e.Existing > 1 && !e.Granted.covers(Share{Amounts: e.share(2).Amounts})
 }
 
 // account charges what e already holds to the limits, after taking back what it no longer needs.
@@ -154,9 +149,8 @@ func (a *admission) isBlocked(e *entry) bool {
 	return v.Waits != ""
 }
 
-// grantExtra gives e as many of its pods beyond the minimum as fit.
-func (a *admission) grantExtra(e *entry) {
-	all := e.Pods.count()
+// grantExtra gives e as many of its pods beyond the minimum as fit, up to a total of all.
+func (a *admission) grantExtra(e *entry, all int32) {
 	if e.Granted.covers(e.share(all)) {
 		return
 	}

@@ -30,7 +30,8 @@ func TestContainerFollowsItsSpec(t *testing.T) {
 		{runtime.Spec{Env: []string{"A=b"}, Dir: "/new/dir", Hostname: "pod"}, "echo $$ $A $PWD $(hostname); printf end", "1 b /new/dir pod\nend"},
 		{runtime.Spec{}, "find /data; touch /data/written", "/data\n/data/replaced\n/data/replaced/new\n"},
 		{runtime.Spec{}, "ls /data /proc/self/fd | xargs", "/data: replaced /proc/self/fd: 0 1 2 3\n"},
-		{runtime.Spec{}, "grep -E 'SigIgn|CapEff' /proc/self/status | grep -c -E '00000000a80425fb|000000000000000[04]'; ls /sys/firmware", "2\n"},
+		// Signals 4 to 28 are not ignored. The others can be inherited from nohup, a background job or make.
+		{runtime.Spec{}, "grep -E 'SigIgn|CapEff' /proc/self/status | grep -c -E '00000000a80425fb|SigIgn.*000000[0-7]$'; ls /sys/firmware", "2\n"},
 		{runtime.Spec{ReadOnlyRoot: true}, "! touch /x", "touch: /x: Read-only file system\n"},
 		{
 			runtime.Spec{DropCapabilities: []string{"ALL"}, AddCapabilities: []string{"CHOWN"}, NoNewPrivs: true, Seccomp: runtime.SeccompDefault},

@@ -8,15 +8,16 @@ mkdir -p bin
 list=$(mktemp)
 trap 'rm -f "$list"' EXIT
 begin=$SECONDS
-# The API server and kubectl say which Kubernetes they are, and clients such as Helm decide by it.
+# The API server and kubectl report this Kubernetes version, and clients such as Helm depend on it.
 kubernetes=$(go list -m -f '{{.Version}}' k8s.io/kubernetes)
 IFS=. read -r major minor _ <<<"${kubernetes#v}"
 stamp=k8s.io/component-base/version
 version="-X $stamp.gitVersion=$kubernetes -X $stamp.gitMajor=$major -X $stamp.gitMinor=$minor -X $stamp.gitCommit= -X $stamp.gitTreeState=clean"
-# Symbols for debuggers are left out: they double the size and most of the time that linking takes.
+# Debug symbols are omitted: they double the size and account for most of the link time.
 go build -v -ldflags="-s -w $version ${LDFLAGS:-}" -o "${OUT:-bin/}" "$@" 2>"$list" &
 build=$!
-# Go writes a line for each module that it fetches, and the name of each package that it compiles. The rest is what people must know.
+# Go prints a line for each module that it fetches and each package that it compiles. All other output is passed
+# through.
 count() { grep -c -E "$1" "$list" || true; }
 while kill -0 "$build" 2>/dev/null; do
 	sleep 1

@@ -1,20 +1,20 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: Apache-2.0
 # Runs the manifests of examples/ on a temporary standalone cluster and shows their progress and logs.
-# Exits 0 only if every Job has ended as its manifest says (annotation examples.drover.dev/expect, else Complete).
+# Exits 0 only if every Job has finished as its manifest says (annotation examples.drover.dev/expect, else Complete).
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 dir=$(mktemp -d "${TMPDIR:-/tmp}/drover-demo.XXXXXX")
-drover() { bin/drover --data-dir "$dir/plane" "$@"; }
+drover() { bin/drover --data-dir "$dir/cluster" "$@"; }
 say() { printf '\n== %s\n' "$*"; }
 
 cleanup() {
 	[[ -n ${watcher:-} ]] && kill "$watcher" 2>/dev/null && wait "$watcher" 2>/dev/null || true
-	if [[ -n ${plane:-} ]] && kill -0 "$plane" 2>/dev/null; then
+	if [[ -n ${cluster:-} ]] && kill -0 "$cluster" 2>/dev/null; then
 		say "Stopping the cluster"
-		kill -TERM "$plane"
-		wait "$plane" || true
+		kill -TERM "$cluster"
+		wait "$cluster" || true
 	fi
 	rm -rf "$dir"
 }
@@ -22,10 +22,10 @@ trap cleanup EXIT
 trap 'exit 130' INT TERM
 
 say "Starting a standalone cluster in $dir (etcd, kube-apiserver, scheduler, controllers and a node in one process)"
-bin/drover up --ephemeral --data-dir "$dir/plane" --port 0 &
-plane=$!
-until [[ -s $dir/plane/kubeconfig ]]; do
-	kill -0 "$plane" 2>/dev/null || { echo "the cluster did not start" >&2; exit 1; }
+bin/drover up --ephemeral --data-dir "$dir/cluster" --port 0 &
+cluster=$!
+until [[ -s $dir/cluster/kubeconfig ]]; do
+	kill -0 "$cluster" 2>/dev/null || { echo "the cluster did not start" >&2; exit 1; }
 	sleep 0.1
 done
 
@@ -37,11 +37,11 @@ drover next cronjob/nightly
 drover trigger nightly
 
 say "Progress"
-bin/drover --data-dir "$dir/plane" ls jobs --watch & # not the function: what is ended below is the process itself
+bin/drover --data-dir "$dir/cluster" ls jobs --watch & # not the shell function, so that the kill below reaches the process
 watcher=$!
 mapfile -t jobs < <(drover ls jobs -o name)
 for job in "${jobs[@]}"; do
-	drover wait "$job" --timeout 5m >/dev/null 2>&1 || true # how it ended is looked at below
+	drover wait "$job" --timeout 5m >/dev/null 2>&1 || true # the result is checked below
 done
 kill "$watcher" 2>/dev/null && wait "$watcher" 2>/dev/null || true
 watcher=
@@ -49,7 +49,7 @@ watcher=
 failed=0
 for job in "${jobs[@]}"; do
 	say "Logs of $job"
-	drover logs "$job" --all 2>&1 | cut -c1-160 || true # a Job that was stopped has no pods left to ask
+	drover logs "$job" --all 2>&1 | cut -c1-160 || true # a stopped Job has no pods left
 done
 say "A Volcano gang"
 drover wait vcjob/gang --timeout 5m || failed=1

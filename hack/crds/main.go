@@ -29,7 +29,7 @@ const (
 
 func main() {
 	if err := run(); err != nil {
-		log.Fatalf("generating the API of Volcano: %v", err)
+		log.Fatalf("generating the Volcano API: %v", err)
 	}
 }
 

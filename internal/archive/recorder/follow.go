@@ -82,7 +82,7 @@ func (f *follower) follow(ctx context.Context) error {
 	// The position is outside the history on first use, after a long failure of the archive, and after a restore.
 	if oldest, newest := f.store.Revisions(); f.revision < oldest || f.revision > newest {
 		if f.revision != 0 {
-			f.log.Warn("Run archive is out of step with the store; runs that were deleted in the meantime are missing")
+			f.log.Warn("Run archive is out of sync with the store; runs that were deleted in the meantime are missing")
 		}
 		if err := f.relist(ctx, oldest); err != nil {
 			return err

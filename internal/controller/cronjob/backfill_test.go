@@ -48,14 +48,14 @@ func TestBackfillRunsEachTimeOnceDespiteCrashesAndFailedRequests(t *testing.T) {
 	for seed := range uint64(10) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			w := newCronWorld(t, Config{})
-			s := &cronStorm{t: t, w: w, rng: rand.New(rand.NewPCG(seed, 0)), faults: 0.15}
+			s := &randomRun{t: t, w: w, rng: rand.New(rand.NewPCG(seed, 0)), faults: 0.15}
 			w.cluster.SubmitCronJob(aCronJob("c", "0 3,7 * * *", withLimits(0, 0)))
 			parallel := 1 + s.rng.IntN(30)
 			w.requestBackfill(-100*24*time.Hour, 0, parallel)
 			w.cluster.Fault = s.fault
 			for i := 0; i < 20_000 && !w.backfill().Done(); i++ {
-				w.tellCrons(s.rng.IntN(4))
-				w.tellJobs(s.rng.IntN(8))
+				w.deliverCrons(s.rng.IntN(4))
+				w.deliverJobs(s.rng.IntN(8))
 				w.work(s.rng.IntN(3))
 				if active := slices.DeleteFunc(w.cluster.Jobs(), func(j *batchv1.Job) bool { return len(j.Status.Conditions) > 0 }); len(active) > parallel {
 					t.Fatalf("%d active Jobs, want at most %d", len(active), parallel)

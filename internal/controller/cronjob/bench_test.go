@@ -20,12 +20,12 @@ import (
 	"github.com/drover-dev/drover/internal/controller/reconciletest"
 )
 
-// BenchmarkAnHourOfManyCronJobs lets a hundred thousand CronJobs pass an hour of a simulated clock, each of them due once in it, at
-// different minutes. It reports what each needs in memory, its cached object aside, and what a scheduled time costs but for requests.
+// BenchmarkAnHourOfManyCronJobs simulates an hour in which each of 100,000 CronJobs runs once, at different minutes. It
+// reports the memory per CronJob, excluding the cached object, and the cost of a run, excluding requests.
 func BenchmarkAnHourOfManyCronJobs(b *testing.B) {
 	const n = 100_000
 	clock := clocktesting.NewFakeClock(reconciletest.Start)
-	c := newController(batchCronKind(), Config{}, &obligingAPI{clock: clock}, noEvents{}, clock, slog.New(slog.DiscardHandler))
+	c := newController(batchCronKind(), Config{}, &noopAPI{clock: clock}, noEvents{}, clock, slog.New(slog.DiscardHandler))
 	defer c.queue.ShutDown()
 	crons := cache.NewIndexer(cache.MetaNamespaceKeyFunc, cache.Indexers{})
 	jobs := cache.NewIndexer(cache.MetaNamespaceKeyFunc, batchCronKind().indexers())
@@ -77,33 +77,33 @@ func heapInUse() int64 {
 	return int64(m.HeapAlloc)
 }
 
-// obligingAPI does whatever it is asked for, and keeps nothing.
-type obligingAPI struct {
+// noopAPI accepts every request and stores nothing.
+type noopAPI struct {
 	clock   *clocktesting.FakeClock
 	version int
 }
 
-func (a *obligingAPI) next() string {
+func (a *noopAPI) next() string {
 	a.version++
 	return strconv.Itoa(a.version + 1)
 }
 
-func (a *obligingAPI) CronJob(context.Context, string, string) (*batchv1.CronJob, error) {
+func (a *noopAPI) CronJob(context.Context, string, string) (*batchv1.CronJob, error) {
 	panic("nobody else writes")
 }
 
-func (a *obligingAPI) StoreCronStatus(context.Context, *batchv1.CronJob, *batchv1.CronJob) (string, error) {
+func (a *noopAPI) StoreCronStatus(context.Context, *batchv1.CronJob, *batchv1.CronJob) (string, error) {
 	return a.next(), nil
 }
 
-func (a *obligingAPI) Job(_ context.Context, namespace, name string) (*batchv1.Job, error) {
+func (a *noopAPI) Job(_ context.Context, namespace, name string) (*batchv1.Job, error) {
 	return &batchv1.Job{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name, UID: types.UID(name)}}, nil
 }
 
-func (a *obligingAPI) CreateJob(_ context.Context, j *batchv1.Job) (*batchv1.Job, error) {
+func (a *noopAPI) CreateJob(_ context.Context, j *batchv1.Job) (*batchv1.Job, error) {
 	meta := j.ObjectMeta
 	meta.UID, meta.ResourceVersion, meta.CreationTimestamp = types.UID(j.Name), a.next(), metav1.NewTime(a.clock.Now())
 	return &batchv1.Job{ObjectMeta: meta}, nil
 }
 
-func (a *obligingAPI) DeleteJobWithPods(context.Context, string, string, types.UID) error { return nil }
+func (a *noopAPI) DeleteJobWithPods(context.Context, string, string, types.UID) error { return nil }

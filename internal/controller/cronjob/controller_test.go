@@ -49,16 +49,16 @@ func TestStatusIsWrittenWithoutDelay(t *testing.T) {
 	w := newCronWorld(t, Config{})
 	w.cluster.SubmitCronJob(aCronJob("c", "* * * * *"))
 	w.pass(59 * time.Second)
-	same(t, "requests before it is due", "", w.took())
+	same(t, "requests before it is due", "", w.takeRequests())
 	w.pass(time.Second)
-	same(t, "requests when it is due", "POST job, PUT cronjob status", w.took())
+	same(t, "requests when it is due", "POST job, PUT cronjob status", w.takeRequests())
 	w.cluster.EndJob("default", jobAt("c", "12:01:00"), batchv1.JobComplete)
 	w.settle()
-	same(t, "requests afterwards", "PUT cronjob status", w.took())
+	same(t, "requests afterwards", "PUT cronjob status", w.takeRequests())
 	same(t, "events", []string{
 		"c Normal SuccessfulCreate: Created job " + jobAt("c", "12:01:00"),
 		"c Normal SawCompletedJob: Saw completed job: " + jobAt("c", "12:01:00") + ", condition: Complete",
-	}, w.told())
+	}, w.takeEvents())
 	cron := w.cluster.FindCronJob("default", "c")
 	at := func(clock string) *metav1.Time {
 		t, _ := time.Parse(time.DateTime, reconciletest.Start.Format(time.DateOnly)+" "+clock)
@@ -68,11 +68,11 @@ func TestStatusIsWrittenWithoutDelay(t *testing.T) {
 	w.checkInvariants()
 }
 
-func TestALongJobIsListedAsActiveUntilItEnds(t *testing.T) {
+func TestJobIsActiveUntilItFinishes(t *testing.T) {
 	w := newCronWorld(t, Config{})
 	w.cluster.SubmitCronJob(aCronJob("c", "0 * * * *"))
 	w.pass(time.Hour + 2*time.Second)
-	same(t, "requests", "POST job, PUT cronjob status", w.took())
+	same(t, "requests", "POST job, PUT cronjob status", w.takeRequests())
 	name := jobAt("c", "13:00:00")
 	j := w.cluster.FindJob("default", name)
 	same(t, "active", []corev1.ObjectReference{{
@@ -80,12 +80,12 @@ func TestALongJobIsListedAsActiveUntilItEnds(t *testing.T) {
 	}}, w.cluster.FindCronJob("default", "c").Status.Active)
 	w.cluster.EndJob("default", name, batchv1.JobFailed)
 	w.pass(2 * time.Second)
-	same(t, "requests when it has ended", "PUT cronjob status", w.took())
+	same(t, "requests when it has ended", "PUT cronjob status", w.takeRequests())
 	same(t, "active when it has ended", 0, len(w.cluster.FindCronJob("default", "c").Status.Active))
 	w.checkInvariants()
 }
 
-func TestAtAMinutesEdgeStartsGoBeforeAllElse(t *testing.T) {
+func TestScheduledStartsHavePriority(t *testing.T) {
 	w := newCronWorld(t, Config{})
 	for i := range 5 {
 		w.cluster.SubmitCronJob(aCronJob(fmt.Sprintf("c%d", i), "* * * * *", withLimits(0, 0)))
@@ -95,14 +95,14 @@ func TestAtAMinutesEdgeStartsGoBeforeAllElse(t *testing.T) {
 	for i := range 5 {
 		w.cluster.EndJob("default", jobAt(fmt.Sprintf("c%d", i), "12:01:00"), batchv1.JobComplete)
 	}
-	w.took()
-	w.setTime(reconciletest.Start.Add(2 * time.Minute)) // the ends are seen at the very moment of the next starts
+	w.takeRequests()
+	w.setTime(reconciletest.Start.Add(2 * time.Minute)) // the completions arrive together with the next starts
 	w.settle()
-	same(t, "requests", strings.Repeat("POST job, PUT cronjob status, ", 5)+strings.Repeat("DELETE job, ", 5), w.took()+", ")
+	same(t, "requests", strings.Repeat("POST job, PUT cronjob status, ", 5)+strings.Repeat("DELETE job, ", 5), w.takeRequests()+", ")
 	w.checkInvariants()
 }
 
-func TestOfThoseDueAtOnceTheMostUrgentGoFirst(t *testing.T) {
+func TestShortestDeadlineStartsFirst(t *testing.T) {
 	w := newCronWorld(t, Config{})
 	w.cluster.SubmitCronJob(aCronJob("a", "* * * * *"))
 	w.cluster.SubmitCronJob(aCronJob("b", "* * * * *", withDeadline(30)))
@@ -112,17 +112,17 @@ func TestOfThoseDueAtOnceTheMostUrgentGoFirst(t *testing.T) {
 		"c Normal SuccessfulCreate: Created job " + jobAt("c", "12:01:00"),
 		"b Normal SuccessfulCreate: Created job " + jobAt("b", "12:01:00"),
 		"a Normal SuccessfulCreate: Created job " + jobAt("a", "12:01:00"),
-	}, w.told())
+	}, w.takeEvents())
 }
 
-func TestAnEditAndAStatusWriteAtOnceAreBothKept(t *testing.T) {
+func TestConcurrentEditAndStatusWriteAreBothKept(t *testing.T) {
 	w := newCronWorld(t, Config{})
 	w.cluster.SubmitCronJob(aCronJob("c", "* * * * *"))
 	w.pass(59 * time.Second)
 	w.cluster.EditCronJob("default", "c", func(c *batchv1.CronJob) { c.Spec.Schedule = "*/5 * * * *" })
 	w.setTime(w.clock.Now().Add(3 * time.Second))
-	w.work(2) // the watch has not told of the edit yet
-	same(t, "requests", "POST job, PUT cronjob status, GET cronjob, PUT cronjob status", w.took())
+	w.work(2) // the watch has not delivered the edit yet
+	same(t, "requests", "POST job, PUT cronjob status, GET cronjob, PUT cronjob status", w.takeRequests())
 	w.settle()
 	cron := w.cluster.FindCronJob("default", "c")
 	if cron.Spec.Schedule != "*/5 * * * *" || cron.Status.LastScheduleTime == nil || len(cron.Status.Active) != 1 {
@@ -133,8 +133,8 @@ func TestAnEditAndAStatusWriteAtOnceAreBothKept(t *testing.T) {
 	w.checkInvariants()
 }
 
-// k#65457, k#63371: an edit starts nothing by itself; the next thing that happens does, as upstream.
-func TestAnEditToAPastTimeWaitsForSomethingToHappen(t *testing.T) {
+// k#65457, k#63371: as upstream, an edit starts nothing by itself; the next event does.
+func TestEditToAPastTimeWaitsForTheNextEvent(t *testing.T) {
 	w := newCronWorld(t, Config{})
 	w.cluster.SubmitCronJob(aCronJob("c", "0 0 1 1 *"))
 	w.pass(3 * time.Hour)
@@ -147,7 +147,7 @@ func TestAnEditToAPastTimeWaitsForSomethingToHappen(t *testing.T) {
 	w.checkInvariants()
 }
 
-func TestAnEditIsDecidedOnOnceThoughTheCacheShowsItBeforeTheWatchTells(t *testing.T) {
+func TestEditIsHandledOnceWhenTheHandlerLagsTheCache(t *testing.T) {
 	w := newCronWorld(t, Config{})
 	w.cluster.SubmitCronJob(aCronJob("c", "0 0 1 1 *"))
 	w.pass(3 * time.Hour)
@@ -163,7 +163,7 @@ func TestAnEditIsDecidedOnOnceThoughTheCacheShowsItBeforeTheWatchTells(t *testin
 	same(t, "Jobs", nil, w.jobs())
 }
 
-func TestAStartWhoseAnswerIsLostIsNotMadeAgain(t *testing.T) {
+func TestCreateWithLostResponseIsNotRepeated(t *testing.T) {
 	w := newCronWorld(t, Config{})
 	w.cluster.SubmitCronJob(aCronJob("c", "0 * * * *", withPolicy(batchv1.ForbidConcurrent)))
 	w.pass(59 * time.Minute)
@@ -182,7 +182,7 @@ func TestAStartWhoseAnswerIsLostIsNotMadeAgain(t *testing.T) {
 	w.checkInvariants()
 }
 
-func TestANameThatAStrangerHasCostsOneStart(t *testing.T) {
+func TestJobNameConflictCostsOneRun(t *testing.T) {
 	w := newCronWorld(t, Config{})
 	w.cluster.SubmitCronJob(aCronJob("c", "0 * * * *"))
 	w.cluster.Submit(&batchv1.Job{ObjectMeta: metav1.ObjectMeta{Name: jobAt("c", "13:00:00"), Namespace: "default"}})
@@ -206,7 +206,7 @@ func TestOldJobsMakeRoomInAQuota(t *testing.T) {
 	w.checkInvariants()
 }
 
-func TestWhatWasMissedWhileTheMachineSleptIsTold(t *testing.T) {
+func TestRunsMissedDuringSleepAreReported(t *testing.T) {
 	w := newCronWorld(t, Config{})
 	w.cluster.SubmitCronJob(aCronJob("c", "*/10 * * * *"))
 	w.cluster.SubmitCronJob(aCronJob("d", "*/10 * * * *", withDeadline(20)))
@@ -220,7 +220,7 @@ func TestWhatWasMissedWhileTheMachineSleptIsTold(t *testing.T) {
 		"12:10:00 started", "12:20:00-13:10:00 (6) missed: controller away", "13:20:00 started",
 	}, w.history("d"))
 	var missed []string
-	for _, e := range w.told() {
+	for _, e := range w.takeEvents() {
 		if len(e) > 10 && e[:10] == "d Warning " {
 			missed = append(missed, e)
 		}
@@ -245,7 +245,7 @@ func TestAClockThatIsSetBackStartsNothingTwice(t *testing.T) {
 	w.checkInvariants()
 }
 
-func TestACronJobThatIsMadeAgainUnderItsNameBeginsAnew(t *testing.T) {
+func TestRecreatedCronJobStartsWithoutState(t *testing.T) {
 	w := newCronWorld(t, Config{})
 	w.cluster.SubmitCronJob(aCronJob("c", "* * * * *"))
 	w.pass(time.Minute + 5*time.Second)
@@ -259,7 +259,7 @@ func TestACronJobThatIsMadeAgainUnderItsNameBeginsAnew(t *testing.T) {
 	w.checkInvariants()
 }
 
-func TestARestartGoesOnWhereTheOldProcessWas(t *testing.T) {
+func TestRestartResumesFromStoredState(t *testing.T) {
 	w := newCronWorld(t, Config{})
 	w.cluster.SubmitCronJob(aCronJob("c", "* * * * *", withPolicy(batchv1.ForbidConcurrent)))
 	w.failNext("PUT cronjob status", simulate.CrashBefore)
@@ -275,7 +275,7 @@ func TestARestartGoesOnWhereTheOldProcessWas(t *testing.T) {
 	w.checkInvariants()
 }
 
-func TestWhatIsNotStoredYetIsStoredAtTheEnd(t *testing.T) {
+func TestUnsavedChangesAreFlushedAtShutdown(t *testing.T) {
 	w := newCronWorld(t, Config{})
 	w.cluster.SubmitCronJob(aCronJob("c", "* * * * *"))
 	w.cluster.SubmitCronJob(aCronJob("idle", "0 0 1 1 *"))
@@ -283,13 +283,13 @@ func TestWhatIsNotStoredYetIsStoredAtTheEnd(t *testing.T) {
 	w.settle()
 	w.setTime(reconciletest.Start.Add(time.Minute))
 	w.work(1)
-	w.took()
+	w.takeRequests()
 	w.c.flush(t.Context())
-	same(t, "requests", "PUT cronjob status", w.took())
+	same(t, "requests", "PUT cronjob status", w.takeRequests())
 	same(t, "active", 1, len(w.cluster.FindCronJob("default", "c").Status.Active))
 }
 
-func TestAJobStartedByHandSurprisesNobodyAndCountsAsHistory(t *testing.T) {
+func TestManualJobCausesNoWarningAndCountsAsHistory(t *testing.T) {
 	w := newCronWorld(t, Config{})
 	cron := w.cluster.SubmitCronJob(aCronJob("c", "0 * * * *", withLimits(1, 1)))
 	w.pass(time.Second)
@@ -301,12 +301,12 @@ func TestAJobStartedByHandSurprisesNobodyAndCountsAsHistory(t *testing.T) {
 	}
 	same(t, "events", []string{
 		"c Normal SuccessfulDelete: Deleted job one",
-	}, w.told())
+	}, w.takeEvents())
 	same(t, "Jobs", []string{"two"}, w.jobs())
 	w.checkInvariants()
 }
 
-func TestAWriteThatDoesNotWorkIsTriedAgain(t *testing.T) {
+func TestFailedWriteIsRetried(t *testing.T) {
 	w := newCronWorld(t, Config{})
 	w.cluster.SubmitCronJob(aCronJob("c", "0 * * * *"))
 	failures := 3
@@ -322,7 +322,7 @@ func TestAWriteThatDoesNotWorkIsTriedAgain(t *testing.T) {
 	w.checkInvariants()
 }
 
-func TestAnOldJobThatCouldNotBeDeletedDoesNotStayForEver(t *testing.T) {
+func TestFailedPruneIsRetried(t *testing.T) {
 	w := newCronWorld(t, Config{})
 	w.cluster.SubmitCronJob(aCronJob("c", "0 * * * *", withLimits(0, 0)))
 	w.pass(time.Hour + 2*time.Second)
@@ -338,16 +338,16 @@ func TestAnOldJobThatCouldNotBeDeletedDoesNotStayForEver(t *testing.T) {
 		return simulate.None
 	}
 	w.cluster.EndJob("default", jobAt("c", "13:00:00"), batchv1.JobFailed)
-	w.took()
+	w.takeRequests()
 	w.pass(3 * time.Second)
-	same(t, "requests while it cannot be deleted", "DELETE job, PUT cronjob status, DELETE job, DELETE job", w.took())
+	same(t, "requests while it cannot be deleted", "DELETE job, PUT cronjob status, DELETE job, DELETE job", w.takeRequests())
 	w.pass(time.Second)
-	same(t, "requests when it can", "DELETE job", w.took())
+	same(t, "requests when it can", "DELETE job", w.takeRequests())
 	same(t, "Jobs", nil, w.jobs())
 	w.checkInvariants()
 }
 
-func TestAJobThatEndsWhileTheWatchIsBrokenOffIsSeenToHaveEnded(t *testing.T) {
+func TestRelistDetectsFinishedJob(t *testing.T) {
 	w := newCronWorld(t, Config{})
 	w.cluster.SubmitCronJob(aCronJob("c", "0 * * * *", withLimits(0, 0)))
 	w.pass(time.Hour - time.Second)
@@ -361,7 +361,7 @@ func TestAJobThatEndsWhileTheWatchIsBrokenOffIsSeenToHaveEnded(t *testing.T) {
 	w.checkInvariants()
 }
 
-func TestAJobThatIsDeletedWhileTheWatchIsBrokenOffIsSeenToBeGone(t *testing.T) {
+func TestRelistDetectsDeletedJob(t *testing.T) {
 	w := newCronWorld(t, Config{})
 	w.cluster.SubmitCronJob(aCronJob("c", "0 * * * *"))
 	w.pass(time.Hour - time.Second)
@@ -374,26 +374,26 @@ func TestAJobThatIsDeletedWhileTheWatchIsBrokenOffIsSeenToBeGone(t *testing.T) {
 	same(t, "events", []string{
 		"c Normal SuccessfulCreate: Created job " + jobAt("c", "13:00:00"),
 		"c Normal MissingJob: Active job went missing: " + jobAt("c", "13:00:00"),
-	}, w.told())
+	}, w.takeEvents())
 	w.checkInvariants()
 }
 
-func TestAnEditThatOnlyAConflictTellsOfIsFollowed(t *testing.T) {
+func TestEditDiscoveredThroughConflictIsApplied(t *testing.T) {
 	w := newCronWorld(t, Config{})
 	w.cluster.SubmitCronJob(aCronJob("c", "0 * * * *", withLimits(1, 1)))
 	w.pass(time.Hour + 2*time.Second)
 	w.cluster.EndJob("default", jobAt("c", "13:00:00"), batchv1.JobFailed)
-	w.tellJobs(1)
+	w.deliverJobs(1)
 	w.cluster.EditCronJob("default", "c", withLimits(0, 0))
 	w.setTime(w.clock.Now().Add(2 * time.Second))
-	w.work(2) // meets a conflict, reads what is stored, and stores the status
+	w.work(2) // conflicts, rereads the CronJob, and writes the status
 	w.relist()
 	w.settle()
 	same(t, "Jobs", nil, w.jobs())
 	w.checkInvariants()
 }
 
-func TestJumpsOfTheClock(t *testing.T) {
+func TestClockJumps(t *testing.T) {
 	at := func(d time.Duration) time.Time { return reconciletest.Start.Add(d) }
 	real := time.Now()
 	cases := map[string]struct {
@@ -418,19 +418,19 @@ func TestJumpsOfTheClock(t *testing.T) {
 	}
 }
 
-func TestAnEditAtTheDueTimeLosesNoRun(t *testing.T) {
+func TestEditAtTheScheduledTimeLosesNoRun(t *testing.T) {
 	w := newCronWorld(t, Config{})
 	w.cluster.SubmitCronJob(aCronJob("c", "10 12 * * *"))
 	w.pass(9 * time.Minute)
 	w.setTime(reconciletest.Start.Add(10*time.Minute + 10*time.Millisecond))
 	w.cluster.EditCronJob("default", "c", func(c *batchv1.CronJob) { c.Spec.Schedule = "10 12 * * 0-6" })
 	w.tick()
-	w.tellCrons(math.MaxInt)
+	w.deliverCrons(math.MaxInt)
 	w.pass(time.Hour)
 	same(t, "Jobs", []string{jobAt("c", "12:10:00")}, w.jobs())
 }
 
-func TestACronJobIsRevivedAfterTheClockWasWrong(t *testing.T) {
+func TestCronJobRecoversFromWrongClock(t *testing.T) {
 	w := newCronWorld(t, Config{})
 	w.cluster.SubmitCronJob(aCronJob("c", "* * * * *"))
 	w.pass(time.Minute)
@@ -447,7 +447,7 @@ func TestACronJobIsRevivedAfterTheClockWasWrong(t *testing.T) {
 }
 
 // The loop itself, with its timers, on a clock that jumps from event to event.
-func TestTheControllerStartsOnTheSecondAndEndsWhenAsked(t *testing.T) {
+func TestControllerStartsJobsOnTimeAndStopsOnCancel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := simulate.New(time.Now())
 		api := &liveCronAPI{cluster: cluster}
@@ -491,7 +491,8 @@ type noEvents struct{}
 
 func (noEvents) Event(runtime.Object, string, string, string) {}
 
-// liveCronAPI is a simulated cluster for several goroutines, on the clock of the process. Its watch tells of nothing.
+// liveCronAPI is a simulated cluster that is safe for concurrent use and uses the process clock. Its watch delivers no
+// events.
 type liveCronAPI struct {
 	mu      sync.Mutex
 	cluster *simulate.Cluster

@@ -33,8 +33,8 @@ func (k *cronKind[C, J]) cronJobOf(j J) *metav1.OwnerReference {
 	return nil
 }
 
-// slimCronJob is a cache.TransformFunc. The API server ignores managedFields in a status write, so none are lost.
-func slimCronJob(obj any) (any, error) {
+// trimCronJob is a cache.TransformFunc. The API server ignores managedFields in a status write, so none are lost.
+func trimCronJob(obj any) (any, error) {
 	if c, ok := obj.(*batchv1.CronJob); ok {
 		c.TypeMeta = metav1.TypeMeta{}
 		c.ManagedFields = nil

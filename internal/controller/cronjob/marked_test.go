@@ -97,8 +97,8 @@ func TestCronJobsThatDidNotOptInAreLeftAlone(t *testing.T) {
 	w := newMarkedWorld(t, "* * * * *", withAnnotation(cronjob.AnnotationSpread, "nonsense"))
 	w.optIn("other")
 	w.pass(5 * time.Minute)
-	same(t, "requests", "", w.took())
-	same(t, "events", nil, w.told())
+	same(t, "requests", "", w.takeRequests())
+	same(t, "events", nil, w.takeEvents())
 	same(t, "states", nil, w.c.states.Keys())
 }
 
@@ -126,7 +126,7 @@ func TestObserverRecordsRunsAndChangesOnlyTheLedger(t *testing.T) {
 	same(t, "types of requests", []string{"PUT cronjob status"}, slices.Compact(w.requests))
 	same(t, "events", []string{
 		`c Warning InvalidAnnotation: annotation drover.dev/catch-up has no effect while the built-in controller schedules this CronJob: run "drover adopt c"`,
-	}, w.told())
+	}, w.takeEvents())
 	stats := w.c.states.Get("default/c").stats.Load()
 	same(t, "missed and skipped", []int{2, 1}, []int{stats.missed, stats.skipped})
 }
@@ -151,16 +151,16 @@ func TestRunsPrunedWhileTheObserverWasDownAreNotCalledMissed(t *testing.T) {
 func TestObserverDoesNotWakeTheBuiltInControllerAfterAScheduleEdit(t *testing.T) {
 	w := newMarkedWorld(t, "0 0 1 1 *")
 	w.pass(3 * time.Hour)
-	w.took()
+	w.takeRequests()
 	w.edit(func(c *batchv1.CronJob) { c.Spec.Schedule = "0 14 * * *" })
 	w.pass(time.Hour)
 	w.c.flush(t.Context())
 	w.start()
 	w.pass(22 * time.Hour)
-	same(t, "requests before the next run", "", w.took())
+	same(t, "requests before the next run", "", w.takeRequests())
 	w.builtInStarts()
 	w.pass(time.Minute)
-	same(t, "requests after it", "PUT cronjob status", w.took())
+	same(t, "requests after it", "PUT cronjob status", w.takeRequests())
 	same(t, "history", []string{"14:00:00 started"}, w.history("c"))
 }
 
@@ -168,19 +168,19 @@ func TestAdoptedCronJobLeavesFinishedJobsToTheBuiltInController(t *testing.T) {
 	w := newMarkedWorld(t, "* * * * *", adopted, withLimits(0, 0))
 	w.settle()
 	same(t, "confirmed", true, cronjob.AdoptionConfirmed(cronjob.FromBatch(w.cron())))
-	w.took()
+	w.takeRequests()
 	w.pass(time.Minute)
-	same(t, "requests of a start", "GET cronjob, POST job, PUT cronjob status", w.took())
+	same(t, "requests of a start", "GET cronjob, POST job, PUT cronjob status", w.takeRequests())
 	w.builtInCompletes(jobAt("c", "12:01:00"))
-	w.tellCrons(math.MaxInt) // the Job cache still shows the Job running
+	w.deliverCrons(math.MaxInt) // the Job cache still shows the Job running
 	w.work(10)
 	w.pass(time.Second)
-	same(t, "requests when it finishes", "", w.took())
+	same(t, "requests when it finishes", "", w.takeRequests())
 	w.edit(withAnnotation(cronjob.AnnotationSuspend, "true"))
 	w.pass(time.Minute)
 	same(t, "Jobs", []string{jobAt("c", "12:01:00")}, w.jobs())
 	same(t, "active", 0, len(w.cron().Status.Active))
-	same(t, "events", []string{"c Normal SuccessfulCreate: Created job " + jobAt("c", "12:01:00")}, w.told())
+	same(t, "events", []string{"c Normal SuccessfulCreate: Created job " + jobAt("c", "12:01:00")}, w.takeEvents())
 	same(t, "history", []string{"12:01:00 started", "12:02:00 skipped: suspended"}, w.history("c"))
 }
 

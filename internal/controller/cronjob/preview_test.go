@@ -15,7 +15,7 @@ import (
 func TestPreviewPredictsTheController(t *testing.T) {
 	starts, deletions := 0, 0
 	for seed := range uint64(100) {
-		s := newCronStorm(t, seed)
+		s := newRandomRun(t, seed)
 		w := s.w
 		s.faults = 0
 		for range 30 {

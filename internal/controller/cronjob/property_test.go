@@ -20,9 +20,9 @@ import (
 	"github.com/drover-dev/drover/internal/testutil/simulate"
 )
 
-// TestCronJobsKeepTheirPromisesWhateverHappens lets users, Jobs, slow watches, failing requests, crashes, sleep and set clocks do
-// their worst to random CronJobs, and then lets the world come to rest. It fails with the seed, which -seed runs again.
-func TestCronJobsKeepTheirPromisesWhateverHappens(t *testing.T) {
+// TestCronJobInvariants subjects random CronJobs to user edits, Job transitions, watch lag, failed requests, crashes,
+// system sleep and clock changes, then lets the cluster converge. A failure prints the seed, which -seed replays.
+func TestCronJobInvariants(t *testing.T) {
 	seeds := *reconciletest.SeedsFlag
 	first := uint64(1)
 	if *reconciletest.SeedFlag != 0 {
@@ -30,7 +30,7 @@ func TestCronJobsKeepTheirPromisesWhateverHappens(t *testing.T) {
 	}
 	steps, turns, crashes, starts := 0, 0, 0, 0
 	for seed := first; seed < first+seeds; seed++ {
-		s := newCronStorm(t, seed)
+		s := newRandomRun(t, seed)
 		s.run(*reconciletest.StepsFlag / 2)
 		steps += *reconciletest.StepsFlag / 2
 		turns += s.w.turns
@@ -44,23 +44,23 @@ func TestCronJobsKeepTheirPromisesWhateverHappens(t *testing.T) {
 	t.Logf("%d seeds, %d steps, %d turns, %d crashes in the middle of one, %d due times started", seeds, steps, turns, crashes, starts)
 }
 
-// cronStorm is one random history.
-type cronStorm struct {
+// randomRun is one random sequence of events.
+type randomRun struct {
 	t   *testing.T
 	w   *cronWorld
 	rng *rand.Rand
 
-	faults float64         // probability that a request meets a fault
+	faults float64         // probability that a request fails
 	edited map[string]bool // CronJobs whose scheduled times do not all follow from the schedule they have now
 	born   map[string]time.Time
 }
 
 var stormSchedules = []string{"* * * * *", "*/5 * * * *", "*/7 * * * *", "0 * * * *", "30 2 * * *", "@every 90s", "@every 7m", "@every 61m", "0 0 1 * *"}
 
-func newCronStorm(t *testing.T, seed uint64) *cronStorm {
+func newRandomRun(t *testing.T, seed uint64) *randomRun {
 	t.Helper()
 	rng := rand.New(rand.NewPCG(seed, 43))
-	s := &cronStorm{t: t, rng: rng, w: newCronWorld(t, Config{}), edited: map[string]bool{}, born: map[string]time.Time{}}
+	s := &randomRun{t: t, rng: rng, w: newCronWorld(t, Config{}), edited: map[string]bool{}, born: map[string]time.Time{}}
 	s.faults = []float64{0, 0.02, 0.15}[rng.IntN(3)]
 	s.w.cluster.Fault = s.fault
 	for i := range 1 + rng.IntN(3) {
@@ -69,22 +69,22 @@ func newCronStorm(t *testing.T, seed uint64) *cronStorm {
 	return s
 }
 
-func (s *cronStorm) fault(request string) simulate.Fault {
+func (s *randomRun) fault(request string) simulate.Fault {
 	f := simulate.None
 	if s.rng.Float64() < s.faults {
 		f = []simulate.Fault{simulate.Refuse, simulate.Lose, simulate.Unreachable, simulate.CrashBefore, simulate.CrashAfter}[s.rng.IntN(5)]
 	}
-	s.tell("  %s fault=%d", request, f)
+	s.trace("  %s fault=%d", request, f)
 	return f
 }
 
-func (s *cronStorm) tell(format string, args ...any) {
+func (s *randomRun) trace(format string, args ...any) {
 	if *reconciletest.SeedFlag != 0 {
 		s.t.Logf("%s "+format, append([]any{s.w.clock.Now().Format(time.TimeOnly)}, args...)...)
 	}
 }
 
-func (s *cronStorm) submit(name string) {
+func (s *randomRun) submit(name string) {
 	r := s.rng
 	cron := aCronJob(name, stormSchedules[r.IntN(len(stormSchedules))], withLimits(int32(r.IntN(3)), int32(r.IntN(3))),
 		withPolicy([]batchv1.ConcurrencyPolicy{batchv1.AllowConcurrent, batchv1.ForbidConcurrent, batchv1.ReplaceConcurrent}[r.IntN(3)]))
@@ -105,10 +105,10 @@ func (s *cronStorm) submit(name string) {
 	stored := s.w.cluster.SubmitCronJob(cron)
 	delete(s.edited, name)
 	s.born[name] = stored.CreationTimestamp.Time
-	s.tell("submit %s %q %s %v", name, cron.Spec.Schedule, cron.Spec.ConcurrencyPolicy, cron.Annotations)
+	s.trace("submit %s %q %s %v", name, cron.Spec.Schedule, cron.Spec.ConcurrencyPolicy, cron.Annotations)
 }
 
-func (s *cronStorm) run(steps int) {
+func (s *randomRun) run(steps int) {
 	for range steps {
 		s.step()
 		if s.t.Failed() {
@@ -118,13 +118,13 @@ func (s *cronStorm) run(steps int) {
 	s.rest()
 }
 
-func (s *cronStorm) step() {
+func (s *randomRun) step() {
 	r, w := s.rng, s.w
 	switch n := r.IntN(100); {
 	case n < 25:
-		w.tellCrons(1 + r.IntN(3))
+		w.deliverCrons(1 + r.IntN(3))
 	case n < 50:
-		w.tellJobs(1 + r.IntN(3))
+		w.deliverJobs(1 + r.IntN(3))
 	case n < 70:
 		w.work(1 + r.IntN(4))
 	case n < 90:
@@ -134,7 +134,7 @@ func (s *cronStorm) step() {
 	case n < 97:
 		s.edit()
 	case n < 98:
-		s.tell("restart")
+		s.trace("restart")
 		w.start()
 	default:
 		s.rare()
@@ -145,7 +145,7 @@ func (s *cronStorm) step() {
 }
 
 // advance moves the clock to where something is due, or by d, whichever comes first.
-func (s *cronStorm) advance(d time.Duration) {
+func (s *randomRun) advance(d time.Duration) {
 	w := s.w
 	end := w.clock.Now().Add(d)
 	if next := w.fireAlarms(); !next.IsZero() && next.Before(end) {
@@ -155,7 +155,7 @@ func (s *cronStorm) advance(d time.Duration) {
 	w.alive = end
 }
 
-func (s *cronStorm) endJob() {
+func (s *randomRun) endJob() {
 	var running []*batchv1.Job
 	for _, j := range s.w.cluster.Jobs() {
 		if len(j.Status.Conditions) == 0 {
@@ -170,15 +170,15 @@ func (s *cronStorm) endJob() {
 	if s.rng.IntN(3) == 0 {
 		how = batchv1.JobFailed
 	}
-	s.tell("%s ends: %s", j.Name, how)
+	s.trace("%s ends: %s", j.Name, how)
 	s.w.cluster.EndJob(j.Namespace, j.Name, how)
 }
 
-func (s *cronStorm) anyName() string { return fmt.Sprintf("c%d", s.rng.IntN(3)) }
+func (s *randomRun) anyName() string { return fmt.Sprintf("c%d", s.rng.IntN(3)) }
 
-func (s *cronStorm) edit() {
+func (s *randomRun) edit() {
 	r, name := s.rng, s.anyName()
-	s.tell("edit %s", name)
+	s.trace("edit %s", name)
 	s.w.cluster.EditCronJob("default", name, func(c *batchv1.CronJob) {
 		switch r.IntN(6) {
 		case 0:
@@ -199,18 +199,18 @@ func (s *cronStorm) edit() {
 	})
 }
 
-// rare is what happens once in a while.
-func (s *cronStorm) rare() {
+// rare performs one of the infrequent actions.
+func (s *randomRun) rare() {
 	r, w, name := s.rng, s.w, s.anyName()
 	switch r.IntN(6) {
 	case 0:
-		s.tell("sleep")
+		s.trace("sleep")
 		before := w.clock.Now()
 		w.setTime(before.Add(time.Duration(r.Int64N(int64(3 * time.Hour)))))
 		w.c.noticeJump(before, w.clock.Now())
 		w.alive = w.clock.Now()
 	case 1:
-		s.tell("clock set back")
+		s.trace("clock set back")
 		w.setTime(w.clock.Now().Add(-time.Duration(r.Int64N(int64(10 * time.Minute)))))
 		s.w.cluster.Now = w.clock.Now()
 		for k := range s.born {
@@ -223,7 +223,7 @@ func (s *cronStorm) rare() {
 		}
 	case 3:
 		if cron := w.cluster.FindCronJob("default", name); cron != nil {
-			s.tell("a Job of %s by hand", name)
+			s.trace("a Job of %s by hand", name)
 			if w.cluster.FindJob("default", "by-hand-"+name) == nil {
 				w.cluster.Submit(cronjob.JobFor(cron, cronjob.Start{Name: "by-hand-" + name}))
 			}
@@ -231,7 +231,7 @@ func (s *cronStorm) rare() {
 	case 4:
 		s.deleteJob()
 	case 5:
-		s.tell("the watches break off")
+		s.trace("the watches break off")
 		for range 1 + r.IntN(3) {
 			w.work(1)
 			s.endJob()
@@ -242,10 +242,10 @@ func (s *cronStorm) rare() {
 	}
 }
 
-// remove removes a CronJob with its Jobs. Where there is one of which no status tells yet, the CronJob is seen to be gone before its Jobs
-// are: a process that has begun since could not know that the scheduled time was started.
-func (s *cronStorm) remove(name string) {
-	s.tell("remove %s", name)
+// remove deletes a CronJob and its Jobs. If a Job is not in the status yet, the CronJob's deletion is delivered first:
+// a restarted controller could not know that the scheduled time was started.
+func (s *randomRun) remove(name string) {
+	s.trace("remove %s", name)
 	cron := s.w.cluster.FindCronJob("default", name)
 	if cron == nil {
 		return
@@ -256,18 +256,18 @@ func (s *cronStorm) remove(name string) {
 	})
 	s.w.cluster.RemoveCronJob("default", name)
 	if blind {
-		s.w.tellCrons(math.MaxInt)
+		s.w.deliverCrons(math.MaxInt)
 	}
 }
 
-// isStored reports whether the status tells that a scheduled time is done.
+// isStored reports whether the status records a scheduled time as done.
 func isStored(cron *batchv1.CronJob, due time.Time) bool {
 	return cron.Status.LastScheduleTime != nil && !due.After(cron.Status.LastScheduleTime.Time)
 }
 
-// deleteJob deletes a Job as a user does. One of which no status tells yet is left alone: nobody could know then that its due
-// time was started.
-func (s *cronStorm) deleteJob() {
+// deleteJob deletes a Job as a user does. It skips a Job that is not in the status yet, because nothing else records
+// that its scheduled time was started.
+func (s *randomRun) deleteJob() {
 	for _, j := range s.w.cluster.Jobs() {
 		ref := metav1.GetControllerOf(j)
 		cron := s.w.cluster.FindCronJob("default", ref.Name)
@@ -275,18 +275,18 @@ func (s *cronStorm) deleteJob() {
 		if cron == nil || due.IsZero() || !isStored(cron, due) || s.rng.IntN(2) == 0 {
 			continue
 		}
-		s.tell("user deletes %s", j.Name)
+		s.trace("user deletes %s", j.Name)
 		s.w.cluster.Remove(j.Namespace, j.Name)
 		return
 	}
 }
 
-// rest lets the world come to rest, and checks what must hold then.
-func (s *cronStorm) rest() {
+// rest lets the cluster converge and checks the invariants.
+func (s *randomRun) rest() {
 	s.faults = 0
-	s.tell("rest")
+	s.trace("rest")
 	w := s.w
-	w.pass(6 * time.Minute) // longer than anything waits that failed
+	w.pass(6 * time.Minute) // longer than any backoff
 	s.checkAll("at once")
 	w.pass(2 * time.Hour)
 	for range 3 {
@@ -298,15 +298,15 @@ func (s *cronStorm) rest() {
 	s.checkAll("in the end")
 }
 
-func (s *cronStorm) checkAll(when string) {
-	s.tell("checked %s", when)
+func (s *randomRun) checkAll(when string) {
+	s.trace("checked %s", when)
 	s.w.checkInvariants()
 	for _, cron := range s.w.cluster.CronJobs() {
 		s.checkAtRest(cron)
 	}
 }
 
-func (s *cronStorm) checkAtRest(cron *batchv1.CronJob) {
+func (s *randomRun) checkAtRest(cron *batchv1.CronJob) {
 	w, t := s.w, s.t
 	key := reconcile.KeyOf(cron)
 	children := map[string]*batchv1.Job{}
@@ -342,8 +342,8 @@ func (s *cronStorm) checkAtRest(cron *batchv1.CronJob) {
 	s.checkNothingLost(cron)
 }
 
-// checkNothingLost compares the record with the scheduled times that there were.
-func (s *cronStorm) checkNothingLost(cron *batchv1.CronJob) {
+// checkNothingLost compares the run history with the past scheduled times.
+func (s *randomRun) checkNothingLost(cron *batchv1.CronJob) {
 	o := s.w.observed(cron.Name)
 	o.Options.LedgerSize = 1 << 20
 	history := cronjob.History(o)
@@ -356,7 +356,7 @@ func (s *cronStorm) checkNothingLost(cron *batchv1.CronJob) {
 		}
 	}
 	if s.edited[cron.Name] || len(history) >= cronjob.DefaultOptions().LedgerSize || o.Rules.Schedule() == nil || o.Rules.Schedule().Every() > 0 {
-		return // too old to be remembered in full, or not to be told from the schedule alone
+		return // the history is truncated, or does not follow from the schedule alone
 	}
 	want := o.Rules.Schedule().Between(s.born[cron.Name], o.Now.Add(-o.Rules.Offset())).Count
 	if total != want {

@@ -14,9 +14,9 @@ import (
 	"github.com/drover-dev/drover/internal/controller/reconciletest"
 )
 
-// What users have reported of upstream's controller, as far as it takes more than one decision; more is told in package cronjob.
+// Regression tests for upstream issues that span several decisions. The others are in core/cronjob.
 
-// eventsOf returns the events of that reason, as they were told.
+// eventsOf returns the emitted events with that reason.
 func (w *cronWorld) eventsOf(reason string) []string {
 	var found []string
 	for _, e := range w.events {
@@ -39,7 +39,7 @@ func (w *cronWorld) stopped(d time.Duration, meanwhile func()) {
 }
 
 // k#42649
-func TestAScheduleThatMissedHundredsOfTimesGoesOn(t *testing.T) {
+func TestScheduleContinuesAfterHundredsOfMissedRuns(t *testing.T) {
 	w := newCronWorld(t, Config{})
 	w.setTime(reconciletest.Start.Add(30 * time.Second))
 	w.cluster.SubmitCronJob(aCronJob("c", "* * * * *"))
@@ -57,7 +57,7 @@ func TestAScheduleThatMissedHundredsOfTimesGoesOn(t *testing.T) {
 }
 
 // k#58748
-func TestAJobThatNeverStartsMakesNoPileUnderForbid(t *testing.T) {
+func TestJobsThatNeverStartDoNotAccumulateUnderForbid(t *testing.T) {
 	w := newCronWorld(t, Config{})
 	w.cluster.SubmitCronJob(aCronJob("c", "* * * * *", withPolicy(batchv1.ForbidConcurrent)))
 	w.pass(4*time.Minute + 10*time.Second)
@@ -76,7 +76,7 @@ func TestAJobThatNeverStartsMakesNoPileUnderForbid(t *testing.T) {
 }
 
 // k#101148
-func TestARunThatCameTooLateIsTold(t *testing.T) {
+func TestMissedDeadlineIsReported(t *testing.T) {
 	w := newCronWorld(t, Config{})
 	w.cluster.SubmitCronJob(aCronJob("c", "*/2 * * * *", withDeadline(20)))
 	w.pass(100 * time.Second)
@@ -92,7 +92,7 @@ func TestARunThatCameTooLateIsTold(t *testing.T) {
 }
 
 // k#45825, k#110919
-func TestAScheduleThatWasSuspendedForLongGoesOn(t *testing.T) {
+func TestScheduleContinuesAfterLongSuspension(t *testing.T) {
 	cases := map[string]struct {
 		options []func(*batchv1.CronJob)
 		want    []string // when it is resumed
@@ -124,7 +124,7 @@ func TestAScheduleThatWasSuspendedForLongGoesOn(t *testing.T) {
 }
 
 // k#121594
-func TestChangesOfTheClocks(t *testing.T) {
+func TestDaylightSavingTransitions(t *testing.T) {
 	cases := map[string]struct {
 		schedule string
 		begin    string
@@ -164,8 +164,8 @@ func TestChangesOfTheClocks(t *testing.T) {
 	}
 }
 
-// A Job with a time to live of nothing, or one that a user cleans away at once, can be gone before its CronJob has its turn: the run
-// that had succeeded was shown as deleted.
+// A Job with a TTL of 0, or one that a user deletes immediately, can be gone before its CronJob is synced. Such a
+// successful run used to be shown as deleted.
 func TestARunThatSucceededCountsAlsoIfItsJobIsDeletedAtOnce(t *testing.T) {
 	w := newCronWorld(t, Config{})
 	w.cluster.SubmitCronJob(aCronJob("c", "* * * * *"))

@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// ledgerDelay is how long a change that affects only the run history waits to share a write with the status.
-	ledgerDelay = time.Minute
+	// historyWriteDelay is how long a change that affects only the run history waits to share a write with the status.
+	historyWriteDelay = time.Minute
 	// markedWriteDelay replaces it next to the built-in controller. It lets that controller write first.
 	markedWriteDelay = 5 * time.Second
 	// flushTimeout limits the writes at shutdown.
@@ -33,7 +33,7 @@ func (s *cronSync[C, J]) writeIfDue(ctx context.Context) error {
 	case r.Urgency == cronjob.Nothing:
 		return nil
 	case r.Urgency == cronjob.Eventually && (planned.IsZero() || planned.After(now)):
-		delay := ledgerDelay
+		delay := historyWriteDelay
 		if s.c.cfg.Marked {
 			delay = markedWriteDelay
 		}
@@ -52,7 +52,7 @@ func (s *cronSync[C, J]) writeIfDue(ctx context.Context) error {
 	return nil
 }
 
-// write stores the status and the ledger.
+// write stores the status and the run history.
 func (s *cronSync[C, J]) write(ctx context.Context, r cronjob.Record) error {
 	if err := s.store(ctx, r.Status, cronjob.LedgerAnnotation, r.Ledger); err != nil {
 		return err

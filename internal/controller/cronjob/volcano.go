@@ -34,7 +34,7 @@ func NewVolcano(cfg Config, vc *client.Client, caches *informers.VolcanoCaches, 
 	crons := informers.InNamespaces(caches.Namespaces, func(namespace string) cache.SharedIndexInformer {
 		return client.NewInformer(vc.CronJobs(namespace), &batch.CronJob{}, informers.VolcanoResync, cache.Indexers{})
 	})
-	if err := crons.SetTransform(slim.Unmanaged); err != nil {
+	if err := crons.SetTransform(slim.DropManagedFields); err != nil {
 		return nil, fmt.Errorf("setting cache transforms: %w", err)
 	}
 	c.runInformers = func(ctx context.Context, running *sync.WaitGroup) {

@@ -27,7 +27,7 @@ import (
 	"github.com/drover-dev/drover/internal/kubeclient/volcano/client"
 )
 
-// vcCronStore is a cronAPI of Volcano in memory.
+// vcCronStore is an in-memory cronAPI for Volcano CronJobs.
 type vcCronStore struct {
 	clock *clocktesting.FakeClock
 	cron  *batch.CronJob
@@ -56,7 +56,7 @@ func (s *vcCronStore) CreateJob(_ context.Context, j *batch.Job) (*batch.Job, er
 
 func (s *vcCronStore) DeleteJobWithPods(context.Context, string, string, types.UID) error { return nil }
 
-func TestACronJobOfVolcanoStartsAJobWhenItIsDue(t *testing.T) {
+func TestVolcanoCronJobStartsJobOnSchedule(t *testing.T) {
 	clock := clocktesting.NewFakeClock(reconciletest.Start)
 	api := &vcCronStore{clock: clock, cron: &batch.CronJob{
 		ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "c", UID: "cron", ResourceVersion: "1", CreationTimestamp: metav1.NewTime(reconciletest.Start)},
@@ -87,7 +87,7 @@ func TestACronJobOfVolcanoStartsAJobWhenItIsDue(t *testing.T) {
 		t.Errorf("ledger %+v", ledger.Ticks)
 	}
 
-	// Its end is seen, and the Job of another owner is not.
+	// Its completion is observed, and the Job of another owner is ignored.
 	done := api.jobs[0].DeepCopy()
 	done.Status.State = batch.JobState{Phase: batch.Completed, LastTransitionTime: metav1.NewTime(due.Add(20 * time.Second))}
 	reconciletest.Must(t, c.jobs.Add(done))
@@ -99,8 +99,8 @@ func TestACronJobOfVolcanoStartsAJobWhenItIsDue(t *testing.T) {
 	}
 }
 
-// TestTheLedgerOfACronJobOfVolcanoIsARequestOfItsOwn shows which requests the store sends, and that it sends none for what is stored.
-func TestTheLedgerOfACronJobOfVolcanoIsARequestOfItsOwn(t *testing.T) {
+// The client must also send no request for unchanged data.
+func TestVolcanoRunHistoryIsWrittenSeparately(t *testing.T) {
 	var requests []string
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var body struct {

@@ -30,8 +30,7 @@ import (
 	"github.com/drover-dev/drover/internal/testutil/simulate"
 )
 
-// cronWorld is a simulated cluster with a CronJob controller on it that a test moves manually: what the watches have told, what
-// is worked off and what time it is.
+// cronWorld is a simulated cluster with a CronJob controller. The test controls watch delivery, syncs and the clock.
 type cronWorld struct {
 	t       *testing.T
 	cluster *simulate.Cluster
@@ -43,7 +42,7 @@ type cronWorld struct {
 	jobCache  cache.Indexer
 	seenCrons int64
 	seenJobs  int64
-	alive     time.Time // when the controller last looked at the clock
+	alive     time.Time // when the controller last read the clock
 
 	optedIn sets.Set[string]
 
@@ -66,7 +65,7 @@ func newCronWorld(t *testing.T, cfg Config) *cronWorld {
 	return w
 }
 
-// start begins a controller that knows nothing yet, as after a restart of its process, and lets it list the cluster.
+// start starts a controller without state, as after a restart, and fills its caches.
 func (w *cronWorld) start() {
 	if w.c != nil {
 		w.c.queue.ShutDown()
@@ -104,8 +103,8 @@ func (w *cronWorld) Event(o runtime.Object, eventType, reason, message string) {
 	w.events = append(w.events, fmt.Sprintf("%s %s %s: %s", o.(*batchv1.CronJob).Name, eventType, reason, message))
 }
 
-// tellCrons and tellJobs deliver up to n messages of a watch.
-func (w *cronWorld) tellCrons(n int) {
+// deliverCrons and deliverJobs deliver up to n watch events.
+func (w *cronWorld) deliverCrons(n int) {
 	for _, ch := range w.cluster.Changes(w.seenCrons) {
 		if ch.CronJob == nil {
 			w.seenCrons = ch.Version
@@ -131,7 +130,7 @@ func (w *cronWorld) tellCrons(n int) {
 	}
 }
 
-func (w *cronWorld) tellJobs(n int) {
+func (w *cronWorld) deliverJobs(n int) {
 	for _, ch := range w.cluster.Changes(w.seenJobs) {
 		if ch.Job == nil {
 			w.seenJobs = ch.Version
@@ -157,7 +156,7 @@ func (w *cronWorld) tellJobs(n int) {
 	}
 }
 
-// relist lets both watches break off and begin again: what has happened meanwhile is told as the difference that it has made.
+// relist restarts both watches, and delivers the difference between the caches and the cluster.
 func (w *cronWorld) relist() {
 	w.seenCrons, w.seenJobs = w.cluster.Version(), w.cluster.Version()
 	relist(w.t, w.cronCache, w.cluster.CronJobs(), w.c.enqueue, w.c.cronUpdated, w.c.enqueue)
@@ -190,7 +189,7 @@ func relist[T apiObject](t *testing.T, cached cache.Indexer, listed []T, added f
 	}
 }
 
-// work gives up to n turns. A crash of the controller's process ends it, and a new one takes over.
+// work runs up to n syncs. If the controller crashes, a new one takes over.
 func (w *cronWorld) work(n int) (worked bool) {
 	for range n {
 		w.tick()
@@ -203,10 +202,10 @@ func (w *cronWorld) work(n int) (worked bool) {
 	return worked
 }
 
-// tick looks at the clock.
+// tick makes the controller check the clock.
 func (w *cronWorld) tick() {
 	now := w.clock.Now()
-	if now.Before(w.alive) { // otherwise time passes in leaps that are none to the controller
+	if now.Before(w.alive) { // otherwise the controller must not take simulated steps for clock jumps
 		w.c.noticeJump(w.alive, now)
 	}
 	w.alive = now
@@ -253,12 +252,12 @@ func (w *cronWorld) turn() {
 	}
 }
 
-// settle lets the watches tell everything and works off what is due, until nothing is left to do now.
+// settle delivers all watch events and syncs due keys until the controller is idle.
 func (w *cronWorld) settle() {
 	w.t.Helper()
 	for range 10_000 {
-		w.tellCrons(math.MaxInt)
-		w.tellJobs(math.MaxInt)
+		w.deliverCrons(math.MaxInt)
+		w.deliverJobs(math.MaxInt)
 		if !w.work(1) {
 			return
 		}
@@ -266,7 +265,7 @@ func (w *cronWorld) settle() {
 	w.t.Fatalf("the controller does not come to rest; last events:\n%s", strings.Join(w.events[max(0, len(w.events)-5):], "\n"))
 }
 
-// pass moves the clock, and works off what becomes due on the way.
+// pass advances the clock and syncs keys as they become due.
 func (w *cronWorld) pass(d time.Duration) {
 	w.t.Helper()
 	end := w.clock.Now().Add(d)
@@ -296,15 +295,15 @@ func (w *cronWorld) sleep(d time.Duration) {
 	w.settle()
 }
 
-// took returns the requests since it was last called, in order, and forgets them.
-func (w *cronWorld) took() string {
+// takeRequests returns the requests since it was last called, in order, and forgets them.
+func (w *cronWorld) takeRequests() string {
 	r := strings.Join(w.requests, ", ")
 	w.requests = nil
 	return r
 }
 
-// told returns the events since it was last called, in order, and forgets them.
-func (w *cronWorld) told() []string {
+// takeEvents returns the events since it was last called, in order, and forgets them.
+func (w *cronWorld) takeEvents() []string {
 	e := w.events
 	w.events = nil
 	return e
@@ -318,7 +317,7 @@ func (w *cronWorld) jobs() []string {
 	return names
 }
 
-// history returns the ledger of a CronJob as a command would show it, a line for each entry.
+// history returns the run history of a CronJob, one line per entry.
 func (w *cronWorld) history(name string) []string {
 	var lines []string
 	for _, t := range cronjob.History(w.observed(name)) {

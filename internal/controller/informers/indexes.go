@@ -58,7 +58,7 @@ func PodsByGroup(o any) ([]string, error) {
 
 // IndexByGroup adds the PodsOfGroup index if it is missing.
 func IndexByGroup(pods cache.SharedIndexInformer) error {
-	if _, there := pods.GetIndexer().GetIndexers()[PodsOfGroup]; there {
+	if _, exists := pods.GetIndexer().GetIndexers()[PodsOfGroup]; exists {
 		return nil
 	}
 	return pods.AddIndexers(cache.Indexers{PodsOfGroup: PodsByGroup})

@@ -20,20 +20,20 @@ func Follow(ctx context.Context, informer cache.SharedInformer) {
 
 // waitWithStopTimeout returns when wait does, or informerStopTimeout after stop has been closed.
 func waitWithStopTimeout(stop <-chan struct{}, wait func()) {
-	ended := make(chan struct{})
+	exited := make(chan struct{})
 	go func() {
-		defer close(ended)
+		defer close(exited)
 		wait()
 	}()
 	select {
-	case <-ended:
+	case <-exited:
 		return
 	case <-stop:
 	}
 	timeout := time.NewTimer(informerStopTimeout)
 	defer timeout.Stop()
 	select {
-	case <-ended:
+	case <-exited:
 	case <-timeout.C:
 	}
 }

@@ -23,22 +23,22 @@ func podIn(namespace, name string) *corev1.Pod {
 	return &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name, Labels: map[string]string{"name": name}}}
 }
 
-// followed is what a handler was told.
+// followed records the events that a handler received.
 type followed struct {
-	mu   sync.Mutex
-	told []string
+	mu       sync.Mutex
+	recorded []string
 }
 
 func (f *followed) note(what string, p *corev1.Pod) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.told = append(f.told, what+" "+reconcile.KeyOf(p))
+	f.recorded = append(f.recorded, what+" "+reconcile.KeyOf(p))
 }
 
 func (f *followed) sorted() []string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return slices.Sorted(slices.Values(f.told))
+	return slices.Sorted(slices.Values(f.recorded))
 }
 
 // keysOf returns the keys of pods, in order.
@@ -51,7 +51,7 @@ func keysOf(pods []any) []string {
 	return keys
 }
 
-func TestCachesKnowTheNamespacesThatAreSelectedAndNoOther(t *testing.T) {
+func TestCachesHoldOnlySelectedNamespaces(t *testing.T) {
 	cases := map[string]struct {
 		namespaces []string
 		want       []string
@@ -64,8 +64,8 @@ func TestCachesKnowTheNamespacesThatAreSelectedAndNoOther(t *testing.T) {
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
 			client := fake.NewClientset([]runtime.Object{podIn("a", "x"), podIn("a", "y"), podIn("b", "x"), podIn("c", "x")}...)
-			kinds := NewKubeCaches(client, 0, tc.namespaces)
-			pods, told := kinds.Pods(), &followed{}
+			kubeCaches := NewKubeCaches(client, 0, tc.namespaces)
+			pods, recorded := kubeCaches.Pods(), &followed{}
 			reconciletest.Must(t, pods.AddIndexers(cache.Indexers{"name": func(o any) ([]string, error) { return []string{o.(*corev1.Pod).Name}, nil }}))
 			reconciletest.Must(t, pods.SetTransform(func(o any) (any, error) {
 				if p, ok := o.(*corev1.Pod); ok {
@@ -74,20 +74,20 @@ func TestCachesKnowTheNamespacesThatAreSelectedAndNoOther(t *testing.T) {
 				return o, nil
 			}))
 			registration, err := pods.AddEventHandler(reconcile.HandlerOf(
-				func(p *corev1.Pod) { told.note("added", p) }, func(_, p *corev1.Pod) { told.note("updated", p) }, func(p *corev1.Pod) { told.note("deleted", p) }))
+				func(p *corev1.Pod) { recorded.note("added", p) }, func(_, p *corev1.Pod) { recorded.note("updated", p) }, func(p *corev1.Pod) { recorded.note("deleted", p) }))
 			reconciletest.Must(t, err)
 			if len(tc.namespaces) > 0 && pods.HasSynced() {
 				t.Error("nothing runs, and everything is known")
 			}
 			ctx, cancel := context.WithCancel(t.Context())
-			kinds.Start(ctx.Done())
-			defer kinds.Shutdown()
+			kubeCaches.Start(ctx.Done())
+			defer kubeCaches.Shutdown()
 			defer cancel()
 			if !cache.WaitForCacheSync(t.Context().Done(), registration.HasSynced, pods.HasSynced) {
 				t.Fatal("the caches are never filled")
 			}
 
-			indexer := kinds.Pods().GetIndexer() // asked for again, they are the same
+			indexer := kubeCaches.Pods().GetIndexer() // a second call returns the same informers
 			if diff := cmp.Diff(tc.want, keysOf(indexer.List())); diff != "" {
 				t.Errorf("known pods (-want +got):\n%s", diff)
 			}
@@ -114,8 +114,8 @@ func TestCachesKnowTheNamespacesThatAreSelectedAndNoOther(t *testing.T) {
 			for i, key := range tc.want {
 				tc.want[i] = "added " + key
 			}
-			if diff := cmp.Diff(tc.want, append([]string{}, told.sorted()...)); diff != "" {
-				t.Errorf("told (-want +got):\n%s", diff)
+			if diff := cmp.Diff(tc.want, append([]string{}, recorded.sorted()...)); diff != "" {
+				t.Errorf("recorded (-want +got):\n%s", diff)
 			}
 			for _, action := range client.Actions() {
 				if len(tc.namespaces) > 0 && !slices.Contains(tc.namespaces, action.GetNamespace()) {
@@ -126,7 +126,7 @@ func TestCachesKnowTheNamespacesThatAreSelectedAndNoOther(t *testing.T) {
 	}
 }
 
-func TestWhatIsKnownOfANamespaceDoesNotDependOnOthers(t *testing.T) {
+func TestSeenVersionIsPerNamespace(t *testing.T) {
 	parts := map[string]cache.Indexer{}
 	joined := InNamespaces([]string{"busy", "quiet"}, func(namespace string) cache.SharedIndexInformer {
 		informer := cache.NewSharedIndexInformer(&cache.ListWatch{}, &corev1.Pod{}, 0, cache.Indexers{})

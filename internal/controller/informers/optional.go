@@ -64,7 +64,7 @@ func (o *Optional[T]) Watch(handler cache.ResourceEventHandler, log *slog.Logger
 		var denied atomic.Bool
 		o.settled = append(o.settled, func() bool { return denied.Load() || informer.HasSynced() })
 		_, err := informer.AddEventHandler(handler)
-		errs = append(errs, err, informer.SetTransform(slimNode), informer.SetWatchErrorHandlerWithContext(func(ctx context.Context, r *cache.Reflector, err error) {
+		errs = append(errs, err, informer.SetTransform(trimNode), informer.SetWatchErrorHandlerWithContext(func(ctx context.Context, r *cache.Reflector, err error) {
 			switch {
 			case !apierrors.IsForbidden(err):
 				cache.DefaultWatchErrorHandler(ctx, r, err)

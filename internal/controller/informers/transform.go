@@ -31,14 +31,14 @@ func (s *CacheTransformer) Pod(obj any) (any, error) {
 	}
 	s.meta(&p.ObjectMeta)
 	p.TypeMeta = metav1.TypeMeta{}
-	spec := s.place(p)
+	spec := s.keepSchedulingFields(p)
 	if owner := metav1.GetControllerOfNoCopy(p); owner != nil && owner.Kind != "Job" {
 		p.Finalizers = nil
 		if p.Annotations[batch.GroupNameKey] == "" { // subgroups select pods by label
 			p.Labels = nil
 		}
 		p.Annotations = s.groupAnnotation(p.Annotations)
-		p.Spec, p.Status = spec, corev1.PodStatus{Phase: p.Status.Phase, Conditions: s.unplaced(p.Status.Conditions)}
+		p.Spec, p.Status = spec, corev1.PodStatus{Phase: p.Status.Phase, Conditions: s.unscheduledCondition(p.Status.Conditions)}
 		return p, nil
 	}
 	if vcjob.IsOwner(metav1.GetControllerOfNoCopy(p)) {

@@ -16,8 +16,8 @@ import (
 	"github.com/drover-dev/drover/internal/core/podstate"
 )
 
-// place keeps the fields of a pod that gang admission reads. Spec.Resources holds the total requests and limits until it finishes.
-func (s *CacheTransformer) place(p *corev1.Pod) corev1.PodSpec {
+// keepSchedulingFields keeps the fields of a pod that gang admission reads. Spec.Resources holds the total requests and limits until it finishes.
+func (s *CacheTransformer) keepSchedulingFields(p *corev1.Pod) corev1.PodSpec {
 	spec := corev1.PodSpec{NodeName: s.texts.one(p.Spec.NodeName)}
 	if p.Spec.SchedulerName != corev1.DefaultSchedulerName {
 		spec.SchedulerName = s.texts.one(p.Spec.SchedulerName)
@@ -37,8 +37,8 @@ func (s *CacheTransformer) place(p *corev1.Pod) corev1.PodSpec {
 	return spec
 }
 
-// slimNode keeps the labels, taints and allocatable resources of a node. Other objects pass through.
-func slimNode(obj any) (any, error) {
+// trimNode keeps the labels, taints and allocatable resources of a node. Other objects pass through.
+func trimNode(obj any) (any, error) {
 	if node, ok := obj.(*corev1.Node); ok {
 		node.ManagedFields, node.Annotations = nil, nil
 		node.Spec = corev1.NodeSpec{Unschedulable: node.Spec.Unschedulable, Taints: node.Spec.Taints}
@@ -47,8 +47,8 @@ func slimNode(obj any) (any, error) {
 	return obj, nil
 }
 
-// unplaced keeps the PodScheduled condition if it is False, and returns nil otherwise.
-func (s *CacheTransformer) unplaced(conditions []corev1.PodCondition) []corev1.PodCondition {
+// unscheduledCondition keeps the PodScheduled condition if it is False, and returns nil otherwise.
+func (s *CacheTransformer) unscheduledCondition(conditions []corev1.PodCondition) []corev1.PodCondition {
 	i := slices.IndexFunc(conditions, func(c corev1.PodCondition) bool {
 		return c.Type == corev1.PodScheduled && c.Status == corev1.ConditionFalse
 	})

@@ -11,7 +11,7 @@ import (
 	"github.com/drover-dev/drover/internal/core/vcjob"
 )
 
-// vcPod keeps of a pod of Volcano's Jobs what decides about it: whose it is, how it is doing, how its containers ended.
+// vcPod keeps the ownership, phase and exit codes of a Volcano Job's pod.
 func (s *CacheTransformer) vcPod(p *corev1.Pod, spec corev1.PodSpec) *corev1.Pod {
 	var kept map[string]string
 	for _, key := range [...]string{batch.VersionKey, batch.OutOfSyncKey, vcjob.RestartKey, vcjob.EvictedKey, batch.GroupNameKey} {
@@ -28,14 +28,14 @@ func (s *CacheTransformer) vcPod(p *corev1.Pod, spec corev1.PodSpec) *corev1.Pod
 		spec.SchedulingGroup = &corev1.PodSchedulingGroup{PodGroupName: ptr.To(s.texts.one(*g.PodGroupName))}
 	}
 	p.Spec = spec
-	unplaced := s.unplaced(p.Status.Conditions)
-	if unplaced == nil {
-		unplaced = s.conditions(p.Status.Conditions, false)
+	unscheduledCondition := s.unscheduledCondition(p.Status.Conditions)
+	if unscheduledCondition == nil {
+		unscheduledCondition = s.conditions(p.Status.Conditions, false)
 	}
 	p.Status = corev1.PodStatus{
 		Phase:                 p.Status.Phase,
 		PodIP:                 p.Status.PodIP, // for the probes of JobFlows
-		Conditions:            unplaced,
+		Conditions:            unscheduledCondition,
 		ContainerStatuses:     s.vcStatuses(p.Status.ContainerStatuses),
 		InitContainerStatuses: s.vcStatuses(p.Status.InitContainerStatuses),
 	}
@@ -53,8 +53,8 @@ func (s *CacheTransformer) vcStatuses(statuses []corev1.ContainerStatus) []corev
 	return kept
 }
 
-// VCJob keeps everything of a Job that goes on, and of one that is never left all but its templates. It fills in what the Job lacks, so that not
-// each look at it has to.
+// VCJob applies defaults once, so that each sync does not have to, and drops the templates of a Job in a terminal
+// phase.
 func (s *CacheTransformer) VCJob(obj any) (any, error) {
 	j, ok := obj.(*batch.Job)
 	if !ok {
@@ -70,8 +70,8 @@ func (s *CacheTransformer) VCJob(obj any) (any, error) {
 	return j, nil
 }
 
-// Unmanaged drops what is only for those who apply objects.
-func (s *CacheTransformer) Unmanaged(obj any) (any, error) {
+// DropManagedFields removes metadata.managedFields.
+func (s *CacheTransformer) DropManagedFields(obj any) (any, error) {
 	if m, err := meta.Accessor(obj); err == nil {
 		m.SetManagedFields(nil)
 	}

@@ -18,14 +18,14 @@ import (
 	"github.com/drover-dev/drover/internal/kubeclient/volcano/client"
 )
 
-// VolcanoCaches follow Volcano's kinds for all controllers of them.
+// VolcanoCaches provides the shared informers for Volcano resources.
 type VolcanoCaches struct {
 	Jobs, Groups, Commands, Queues cache.SharedIndexInformer
-	Namespaces                     []string // that are selected; none: all
+	Namespaces                     []string // empty: all
 	once                           sync.Once
 }
 
-// VolcanoResync is how often caches of Volcano's kinds tell everything again. Nothing depends on it.
+// VolcanoResync is the resync period of the Volcano informers. Correctness does not depend on it.
 const VolcanoResync = 12 * time.Hour
 
 // Names of indexes over PodGroups and Commands.
@@ -56,8 +56,8 @@ var CommandIndexers = cache.Indexers{
 	},
 }
 
-// NewVolcanoCaches returns the caches of the kinds that vc reaches, of those with a namespace in these namespaces; none means all. The
-// first controller that runs starts them.
+// NewVolcanoCaches returns caches for the given namespaces, or for all if there are none. The first controller that
+// runs starts them.
 func NewVolcanoCaches(vc *client.Client, namespaces []string) (*VolcanoCaches, error) {
 	var slim CacheTransformer
 	follow := func(one func(namespace string) cache.SharedIndexInformer) cache.SharedIndexInformer {
@@ -76,15 +76,15 @@ func NewVolcanoCaches(vc *client.Client, namespaces []string) (*VolcanoCaches, e
 		Queues:     client.NewInformer(vc.Queues(), &scheduling.Queue{}, VolcanoResync, cache.Indexers{}),
 		Namespaces: namespaces,
 	}
-	err := errors.Join(v.Jobs.SetTransform(slim.VCJob), v.Groups.SetTransform(slim.Unmanaged), v.Queues.SetTransform(slim.Unmanaged))
+	err := errors.Join(v.Jobs.SetTransform(slim.VCJob), v.Groups.SetTransform(slim.DropManagedFields), v.Queues.SetTransform(slim.DropManagedFields))
 	if err != nil {
 		return nil, fmt.Errorf("setting up the Volcano informers: %w", err)
 	}
 	return v, nil
 }
 
-// Run starts the informers until ctx ends, unless another controller has. running then waits for them. All controllers of a process
-// have the same ctx.
+// Run starts the informers in running, unless another controller already has. They stop when ctx, which all controllers
+// of a process share, is canceled.
 func (v *VolcanoCaches) Run(ctx context.Context, running *sync.WaitGroup) {
 	v.once.Do(func() {
 		for _, informer := range []cache.SharedIndexInformer{v.Jobs, v.Groups, v.Commands, v.Queues} {
@@ -93,7 +93,7 @@ func (v *VolcanoCaches) Run(ctx context.Context, running *sync.WaitGroup) {
 	})
 }
 
-// CommandTarget returns "namespace/name" of the Job that c names; "": it names none.
+// CommandTarget returns the "namespace/name" of the Job that c targets, or "".
 func CommandTarget(c *bus.Command) string {
 	if !Names(c.TargetObject, "Job", batch.GroupVersion.String()) {
 		return ""
@@ -101,7 +101,7 @@ func CommandTarget(c *bus.Command) string {
 	return c.Namespace + "/" + c.TargetObject.Name
 }
 
-// CommandQueue returns the name of the queue that c names; "": it names none.
+// CommandQueue returns the name of the queue that c targets, or "".
 func CommandQueue(c *bus.Command) string {
 	if !Names(c.TargetObject, "Queue", scheduling.GroupVersion.String()) {
 		return ""

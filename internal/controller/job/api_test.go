@@ -17,8 +17,8 @@ import (
 	"k8s.io/client-go/rest"
 )
 
-// refusing returns a jobAPI of an API server that refuses every write with status, in protobuf as the real one does.
-func refusing(t *testing.T, status metav1.Status) jobAPI {
+// rejectingAPI returns a jobAPI whose server rejects every write with status, in protobuf like the real one.
+func rejectingAPI(t *testing.T, status metav1.Status) jobAPI {
 	t.Helper()
 	status.TypeMeta = metav1.TypeMeta{Kind: "Status", APIVersion: "v1"}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -37,19 +37,19 @@ func refusing(t *testing.T, status metav1.Status) jobAPI {
 }
 
 // The event once said "Error creating: unknown (post pods)".
-func TestAPodThatAQuotaRefusesIsToldWithTheQuota(t *testing.T) {
+func TestQuotaRejectionNamesTheQuota(t *testing.T) {
 	rejection := apierrors.NewForbidden(schema.GroupResource{Resource: "pods"}, "j-x", nil).ErrStatus
 	rejection.Message = `pods "j-x" is forbidden: exceeded quota: q, requested: pods=1, used: pods=1, limited: pods=1`
-	_, err := refusing(t, rejection).CreatePod(t.Context(), &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "j-x", Namespace: "ns"}})
+	_, err := rejectingAPI(t, rejection).CreatePod(t.Context(), &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "j-x", Namespace: "ns"}})
 	if !apierrors.IsForbidden(err) || err.Error() != rejection.Message {
 		t.Errorf("creating the pod: %v, want what the API server says: %s", err, rejection.Message)
 	}
 }
 
-func TestAPodForANamespaceThatIsGoingIsRefusedForThatReason(t *testing.T) {
+func TestTerminatingNamespaceRejectionIsRecognized(t *testing.T) {
 	rejection := apierrors.NewForbidden(schema.GroupResource{Resource: "pods"}, "j-x", nil).ErrStatus
 	rejection.Details.Causes = []metav1.StatusCause{{Type: corev1.NamespaceTerminatingCause, Field: "metadata.namespace"}}
-	_, err := refusing(t, rejection).CreatePod(t.Context(), &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "j-x", Namespace: "ns"}})
+	_, err := rejectingAPI(t, rejection).CreatePod(t.Context(), &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "j-x", Namespace: "ns"}})
 	if !apierrors.HasStatusCause(err, corev1.NamespaceTerminatingCause) {
 		t.Errorf("creating the pod: %v, which does not say that the namespace is going", err)
 	}

@@ -23,9 +23,9 @@ import (
 	"github.com/drover-dev/drover/internal/testutil/simulate"
 )
 
-// Each of these tests is named after what a user saw.
+// Regression tests. k#N is an issue of kubernetes/kubernetes.
 
-func TestPodsOfAJobThatIsDeletedWithoutThemKeepTheFinalizerWhenTheWatchOfJobsIsBehind(t *testing.T) {
+func TestOrphanedPodsLoseTheFinalizerWhenTheJobWatchLags(t *testing.T) {
 	s := newStory(t, Config{})
 	s.turn("a user creates a Job of two", func() {
 		s.submit(func(j *batchv1.Job) { j.Spec.Parallelism, j.Spec.Completions = ptr.To[int32](2), ptr.To[int32](2) })
@@ -35,43 +35,43 @@ func TestPodsOfAJobThatIsDeletedWithoutThemKeepTheFinalizerWhenTheWatchOfJobsIsB
 		s.cluster.EditPod(p, func(p *corev1.Pod) { p.OwnerReferences = nil })
 	}
 	s.cluster.Remove("default", "j")
-	s.tellPods(math.MaxInt)
+	s.deliverPods(math.MaxInt)
 	for s.work(1) {
 	}
 	s.pass(time.Minute)
 	for _, p := range s.cluster.Pods() {
 		if job.IsTracked(p) {
-			t.Errorf("pod %s keeps the tracking finalizer, and no Job is left to take it off; told so far:\n%s", p.Name, s.told.String())
+			t.Errorf("pod %s keeps the tracking finalizer, and no Job is left to take it off; transcript:\n%s", p.Name, s.recorded.String())
 		}
 	}
 	s.checkInvariants()
 }
 
-func TestPodsOfAFinishedJobKeepTheFinalizerWhenTheAnswerToItsLastStatusIsLost(t *testing.T) {
+func TestPodsLoseTheFinalizerWhenTheFinalStatusResponseIsLost(t *testing.T) {
 	s := newStory(t, Config{})
 	s.turn("a user creates a Job of two", func() {
 		s.submit(func(j *batchv1.Job) { j.Spec.Parallelism, j.Spec.Completions = ptr.To[int32](2), ptr.To[int32](2) })
 	})
-	s.c.api = &lastAnswerLost{jobAPI: s.c.api, first: func() { s.tellJobs(math.MaxInt) }}
+	s.c.api = &finalResponseLost{jobAPI: s.c.api, first: func() { s.deliverJobs(math.MaxInt) }}
 	s.finishAll(0)
 	s.pass(time.Minute)
 	for _, p := range s.cluster.Pods() {
 		if job.IsTracked(p) {
-			t.Errorf("pod %s keeps the tracking finalizer; told so far:\n%s", p.Name, s.told.String())
+			t.Errorf("pod %s keeps the tracking finalizer; transcript:\n%s", p.Name, s.recorded.String())
 		}
 	}
 	s.checkInvariants()
 }
 
-// lastAnswerLost is an API server whose answer to the status that ends a Job is lost. First something else happens.
-type lastAnswerLost struct {
+// finalResponseLost is an API server that loses the response to a Job's terminal status write, after running a hook.
+type finalResponseLost struct {
 	jobAPI
 
 	first func()
 	lost  int
 }
 
-func (a *lastAnswerLost) StoreStatus(ctx context.Context, j *batchv1.Job, before *batchv1.JobStatus) (string, error) {
+func (a *finalResponseLost) StoreStatus(ctx context.Context, j *batchv1.Job, before *batchv1.JobStatus) (string, error) {
 	version, err := a.jobAPI.StoreStatus(ctx, j, before)
 	if err != nil || job.Finished(j) == nil {
 		return version, err
@@ -81,22 +81,22 @@ func (a *lastAnswerLost) StoreStatus(ctx context.Context, j *batchv1.Job, before
 	return "", apierrors.NewInternalError(fmt.Errorf("answer %d was lost", a.lost))
 }
 
-// finishAll ends every pod that is at work.
+// finishAll finishes every active pod.
 func (s *story) finishAll(exitCode int32) {
 	for _, p := range s.activePods() {
 		s.cluster.Finish(p, exitCode)
 	}
 }
 
-// want fails the test unless the status of the Job reads like that.
+// want fails the test unless the Job has the given status line.
 func (s *story) want(status string) {
 	s.t.Helper()
 	if got := s.status("j"); got != status {
-		s.t.Fatalf("the Job's status is\n  %s, want\n  %s; told so far:\n%s", got, status, s.told.String())
+		s.t.Fatalf("the Job's status is\n  %s, want\n  %s; transcript:\n%s", got, status, s.recorded.String())
 	}
 }
 
-// podsEver returns how many pods were ever made.
+// podsEver returns the total number of pods created.
 func (s *story) podsEver() int {
 	ever := map[types.UID]bool{}
 	for _, ch := range s.cluster.Changes(0) {
@@ -110,12 +110,12 @@ func (s *story) podsEver() int {
 func (s *story) wantPodsEver(n int) {
 	s.t.Helper()
 	if got := s.podsEver(); got != n {
-		s.t.Errorf("%d pods were made, want %d; told so far:\n%s", got, n, s.told.String())
+		s.t.Errorf("%d pods were created, want %d; transcript:\n%s", got, n, s.recorded.String())
 	}
 }
 
 // k#70251: 64 pods of a Job with parallelism 10 and backoffLimit 10 failed before it did.
-func TestAJobWhosePodsAllFailMakesManyMorePodsThanItsBackoffLimit(t *testing.T) {
+func TestBackoffLimitBoundsPodCreation(t *testing.T) {
 	t.Run("the first wave exceeds the limit", func(t *testing.T) {
 		s := newStory(t, Config{})
 		s.turn("a user creates a Job", func() {
@@ -147,7 +147,7 @@ func TestAJobWhosePodsAllFailMakesManyMorePodsThanItsBackoffLimit(t *testing.T) 
 	})
 }
 
-func TestAnIndexWhosePodsNeverStartGetsNewOnesForEver(t *testing.T) {
+func TestIndexWhosePodsNeverStartIsNotRetriedForever(t *testing.T) {
 	s := newStory(t, Config{})
 	s.turn("a user creates a Job whose pods must start within a minute", func() {
 		s.submit(func(j *batchv1.Job) {
@@ -164,7 +164,7 @@ func TestAnIndexWhosePodsNeverStartGetsNewOnesForEver(t *testing.T) {
 }
 
 // k#74848, k#54870: restarts in place were not counted, or the Job failed one too late.
-func TestAPodThatIsRestartedInPlaceForEverNeverFailsItsJob(t *testing.T) {
+func TestContainerRestartsCountTowardBackoffLimit(t *testing.T) {
 	for name, tc := range map[string]struct{ limit, restarts int32 }{
 		"a backoffLimit of 2 is reached by the second restart": {2, 2},
 		"a backoffLimit of 0 is reached by the first restart":  {0, 1},
@@ -208,8 +208,8 @@ func TestAPodThatIsRestartedInPlaceForEverNeverFailsItsJob(t *testing.T) {
 	})
 }
 
-// k#62134: after a restart of the controller a deadline was noticed only when the pod ended by itself.
-func TestAJobOutlivesItsDeadlineBecauseTheControllerWasRestarted(t *testing.T) {
+// k#62134: after a controller restart, a deadline was noticed only when the pod exited.
+func TestDeadlineSurvivesControllerRestart(t *testing.T) {
 	for name, back := range map[string]time.Duration{
 		"the controller is back before the deadline": 10 * time.Second,
 		"the controller is back after the deadline":  40 * time.Second,
@@ -220,7 +220,7 @@ func TestAJobOutlivesItsDeadlineBecauseTheControllerWasRestarted(t *testing.T) {
 			s.turn("a user creates a Job with 20 s to run", func() { s.submit(func(j *batchv1.Job) { j.Spec.ActiveDeadlineSeconds = ptr.To[int64](20) }) })
 			s.turn("its pod runs", func() { s.cluster.Start(s.firstPod(), true) })
 			s.after(5 * time.Second)
-			s.setTime(began.Add(back)) // nobody works meanwhile
+			s.setTime(began.Add(back)) // no controller runs meanwhile
 			s.turn("the controller is restarted", s.start)
 			if due := began.Add(20 * time.Second); s.clock.Now().Before(due) {
 				s.after(due.Add(-time.Second).Sub(s.clock.Now()))
@@ -244,8 +244,8 @@ func TestAJobOutlivesItsDeadlineBecauseTheControllerWasRestarted(t *testing.T) {
 	}
 }
 
-// k#73118: a Job never completed because of a container that runs beside the one that works.
-func TestAJobWithASidecarNeverCompletes(t *testing.T) {
+// k#73118: a sidecar kept a Job from completing.
+func TestJobWithSidecarCompletes(t *testing.T) {
 	s := newStory(t, Config{})
 	s.turn("a user creates a Job with a sidecar, which fails on every exit code", func() {
 		s.submit(func(j *batchv1.Job) {
@@ -274,7 +274,7 @@ func TestAJobWithASidecarNeverCompletes(t *testing.T) {
 }
 
 // k#105200: a pod was counted twice from a stale cache, and the Job was complete too early.
-func TestAJobIsCompleteBeforeAllItsPodsAreBecauseTheControllerWasRestarted(t *testing.T) {
+func TestControllerRestartDoesNotCompleteJobEarly(t *testing.T) {
 	s := newStory(t, Config{})
 	s.submit(func(j *batchv1.Job) { j.Spec.Parallelism, j.Spec.Completions = ptr.To[int32](20), ptr.To[int32](100) })
 	s.settle()
@@ -287,10 +287,10 @@ func TestAJobIsCompleteBeforeAllItsPodsAreBecauseTheControllerWasRestarted(t *te
 				s.cluster.Finish(p, 0)
 			}
 		}
-		if turn%5 == 1 { // the pods' watch is behind, and then everything is forgotten
-			s.tellJobs(math.MaxInt)
+		if turn%5 == 1 { // the pod watch lags, and then the controller restarts
+			s.deliverJobs(math.MaxInt)
 			s.work(2)
-			s.tellPods(3)
+			s.deliverPods(3)
 			s.work(2)
 			s.start()
 		}
@@ -302,8 +302,8 @@ func TestAJobIsCompleteBeforeAllItsPodsAreBecauseTheControllerWasRestarted(t *te
 	s.checkInvariants()
 }
 
-// k#111646: a pod was booked as failed, then as succeeded, and the API server refused every status after that.
-func TestAPodThatEndsWellAfterItsJobHasFailedIsListedTwice(t *testing.T) {
+// k#111646: a pod was counted as failed, then as succeeded, and the API server rejected every later status.
+func TestPodThatSucceedsAfterItsJobFailedCountsOnce(t *testing.T) {
 	s := newStory(t, Config{})
 	s.turn("a user creates a Job of two that may not fail", func() {
 		s.submit(func(j *batchv1.Job) {
@@ -331,11 +331,11 @@ func TestAPodThatEndsWellAfterItsJobHasFailedIsListedTwice(t *testing.T) {
 		}
 	}
 	s.wantPodsEver(2)
-	s.checkInvariants() // a status that the API server refuses is a violation
+	s.checkInvariants() // a status that the API server rejects is a violation
 }
 
-// k#139281: what places the pods of a suspended Job could not be changed before its condition said that it is suspended.
-func TestAJobThatWasChangedBeforeItWasSeenSuspendedRunsWithItsOldTemplate(t *testing.T) {
+// k#139281: the scheduling directives of a suspended Job could not be changed until it had the Suspended condition.
+func TestTemplateChangeBeforeSuspendedConditionTakesEffect(t *testing.T) {
 	s := newStory(t, Config{})
 	s.submit(func(j *batchv1.Job) { j.Spec.Suspend = ptr.To(true) })
 	s.edit(func(j *batchv1.Job) { j.Spec.Template.Spec.NodeSelector = map[string]string{"pool": "a"} })
@@ -348,8 +348,8 @@ func TestAJobThatWasChangedBeforeItWasSeenSuspendedRunsWithItsOldTemplate(t *tes
 	s.checkInvariants()
 }
 
-// k#134521: the API server refused the start time of a Job that was resumed, and its status stood still.
-func TestAJobThatWasResumedHasTheStatusOfBefore(t *testing.T) {
+// k#134521: the API server rejected the start time of a resumed Job, so its status stopped updating.
+func TestResumedJobUpdatesItsStatus(t *testing.T) {
 	s := newStory(t, Config{})
 	began := s.clock.Now()
 	s.turn("a user creates a Job with 60 s to run", func() { s.submit(func(j *batchv1.Job) { j.Spec.ActiveDeadlineSeconds = ptr.To[int64](60) }) })
@@ -378,29 +378,29 @@ func TestAJobThatWasResumedHasTheStatusOfBefore(t *testing.T) {
 	if got := s.status("j"); !strings.Contains(got, "FailureTarget=True/DeadlineExceeded") && !strings.Contains(got, "Failed=True/DeadlineExceeded") {
 		t.Errorf("60 s after its resumption the Job's status is %s, want that its deadline is over", got)
 	}
-	var told []string
+	var recorded []string
 	for _, e := range s.world.events {
 		if strings.Contains(e, "Suspended") || strings.Contains(e, "Resumed") {
-			told = append(told, e)
+			recorded = append(recorded, e)
 		}
 	}
-	if diff := cmp.Diff([]string{"j Normal Suspended: Job suspended", "j Normal Resumed: Job resumed"}, told); diff != "" {
+	if diff := cmp.Diff([]string{"j Normal Suspended: Job suspended", "j Normal Resumed: Job resumed"}, recorded); diff != "" {
 		t.Errorf("events (-want +got):\n%s", diff)
 	}
 	s.checkInvariants()
 }
 
-func TestAPodOfAnEndedJobIsLetGoTwiceBecauseTheWatchOfPodsIsBehind(t *testing.T) {
+func TestFinalizerIsRemovedOnceWhenThePodWatchLags(t *testing.T) {
 	s := newStory(t, Config{})
 	s.turn("a user creates a Job of two", func() {
 		s.submit(func(j *batchv1.Job) { j.Spec.Parallelism, j.Spec.Completions = ptr.To[int32](2), ptr.To[int32](2) })
 	})
 	s.after(time.Second)
 	s.finishAll(0)
-	s.tellPods(math.MaxInt)
-	for range 10 { // the worker ends the Job, and the watch of Jobs is the first to tell
+	s.deliverPods(math.MaxInt)
+	for range 10 { // the worker finishes the Job, and the Job watch reports it first
 		s.work(1)
-		s.tellJobs(math.MaxInt)
+		s.deliverJobs(math.MaxInt)
 	}
 	s.want("active=0 succeeded=2 failed=0 SuccessCriteriaMet=True/CompletionsReached Complete=True/CompletionsReached")
 	if n := s.cluster.Requests()["PATCH pod"]; n != 2 {
@@ -413,8 +413,8 @@ func TestAPodOfAnEndedJobIsLetGoTwiceBecauseTheWatchOfPodsIsBehind(t *testing.T)
 	s.checkInvariants()
 }
 
-// TestAJobIsTriedAgainSoonAfterAQuotaHasRoomAlthoughItsPodsHaveEndedMeanwhile once waited for half a minute: each end had made the wait longer.
-func TestAJobIsTriedAgainSoonAfterAQuotaHasRoomAlthoughItsPodsHaveEndedMeanwhile(t *testing.T) {
+// Each finished pod used to extend the backoff, which delayed the retry by half a minute.
+func TestFinishedPodsDoNotExtendQuotaBackoff(t *testing.T) {
 	s := newStory(t, Config{})
 	s.cluster.Quota = 4
 	s.submit(func(j *batchv1.Job) { j.Spec.Parallelism, j.Spec.Completions = ptr.To[int32](8), ptr.To[int32](8) })
@@ -424,7 +424,7 @@ func TestAJobIsTriedAgainSoonAfterAQuotaHasRoomAlthoughItsPodsHaveEndedMeanwhile
 		s.cluster.Finish(s.activePods()[0], 0)
 		s.pass(50 * time.Millisecond)
 	}
-	s.pass(5 * time.Second) // it has tried again in vain, and does so after 7 s
+	s.pass(5 * time.Second) // a retry has failed, and the next is after 7 s
 	s.cluster.Quota = 0
 	s.pass(3 * time.Second)
 	if n := len(s.activePods()); n != 5 {
@@ -432,7 +432,7 @@ func TestAJobIsTriedAgainSoonAfterAQuotaHasRoomAlthoughItsPodsHaveEndedMeanwhile
 	}
 }
 
-// replaced is a jobAPI on which others have the names of the pods by now.
+// replaced is a jobAPI whose pods were replaced by others with the same names.
 type replaced struct{ jobAPI }
 
 func (replaced) Untrack(_ context.Context, _ string, p job.PodKey, _ string) error {
@@ -441,8 +441,8 @@ func (replaced) Untrack(_ context.Context, _ string, p job.PodKey, _ string) err
 
 func (replaced) Pod(context.Context, string, string) (*corev1.Pod, error) { return &corev1.Pod{}, nil }
 
-// TestAJobIsLookedAtAgainWhereManyPodsHaveChangedAtOnce is for the race detector: their requests run beside each other.
-func TestAJobIsLookedAtAgainWhereManyPodsHaveChangedAtOnce(t *testing.T) {
+// This test is for the race detector: the requests run concurrently.
+func TestJobIsRequeuedWhenManyPodsChangeConcurrently(t *testing.T) {
 	tracker, err := job.NewPodTracker(&batchv1.Job{})
 	reconciletest.Must(t, err)
 	s := &jobSync{c: &Controller{api: replaced{}, slots: reconcile.NewSlots(8)}, job: &batchv1.Job{}, state: &jobState{tracker: tracker}}
@@ -456,7 +456,7 @@ func TestAJobIsLookedAtAgainWhereManyPodsHaveChangedAtOnce(t *testing.T) {
 	}
 }
 
-// failsByExitCode has the Job fail by any code but 42, and wait for pods that end.
+// failsByExitCode makes the Job fail on any exit code but 42, and wait for terminating pods.
 func failsByExitCode(j *batchv1.Job) {
 	j.Spec.Parallelism, j.Spec.Completions = ptr.To[int32](2), ptr.To[int32](2)
 	j.Spec.PodReplacementPolicy = ptr.To(batchv1.Failed)
@@ -466,7 +466,7 @@ func failsByExitCode(j *batchv1.Job) {
 	}}}
 }
 
-func TestAJobThatIsSuspendedOrMadeSmallerFailsBecauseItsPodsWereStopped(t *testing.T) {
+func TestSuspendAndScaleDownDoNotFailTheJob(t *testing.T) {
 	for name, tc := range map[string]struct {
 		edit func(*batchv1.Job)
 		want string
@@ -490,7 +490,7 @@ func TestAJobThatIsSuspendedOrMadeSmallerFailsBecauseItsPodsWereStopped(t *testi
 						s.cluster.Finish(p, 143)
 					}
 				}
-				s.tellPods(1)
+				s.deliverPods(1)
 				s.work(1)
 			})
 			s.after(time.Minute)
@@ -499,7 +499,7 @@ func TestAJobThatIsSuspendedOrMadeSmallerFailsBecauseItsPodsWereStopped(t *testi
 	}
 }
 
-func TestAJobThatMustFailGoesOnBecauseAPodCouldNotBeDeletedAtOnce(t *testing.T) {
+func TestJobFailsEvenIfAPodDeletionIsDelayed(t *testing.T) {
 	s := newStory(t, Config{})
 	s.turn("two pods run", func() {
 		s.submit(func(j *batchv1.Job) {
@@ -525,7 +525,7 @@ func TestAJobThatMustFailGoesOnBecauseAPodCouldNotBeDeletedAtOnce(t *testing.T) 
 	})
 	s.after(time.Minute)
 	if got := s.status("j"); !refused || !strings.Contains(got, "FailureTarget=True/PodFailurePolicy") {
-		t.Errorf("the Job's status is %s; told so far:\n%s", got, s.told.String())
+		t.Errorf("the Job's status is %s; transcript:\n%s", got, s.recorded.String())
 	}
 	s.wantPodsEver(2)
 }
@@ -549,7 +549,7 @@ func TestPodCountsAfterAnInterruptedSuspension(t *testing.T) {
 	s.checkInvariants()
 }
 
-func TestAFailedPodCountsTwiceBecauseTheWatchOfPodsWasBehindWhenTheControllerTookOver(t *testing.T) {
+func TestFailedPodCountsOnceAfterFailoverWithStalePodCache(t *testing.T) {
 	s := newStory(t, Config{})
 	s.turn("a pod fails", func() {
 		s.submit(func(j *batchv1.Job) { j.Spec.BackoffLimit = ptr.To[int32](1) })
@@ -573,7 +573,7 @@ func TestAFailedPodCountsTwiceBecauseTheWatchOfPodsWasBehindWhenTheControllerToo
 	s.want("active=1 succeeded=0 failed=1")
 }
 
-func TestALargeJobStallsAfterItWasResumed(t *testing.T) {
+func TestLargeJobContinuesAfterResume(t *testing.T) {
 	s := newStory(t, Config{})
 	s.submit(func(j *batchv1.Job) {
 		j.Spec.Parallelism, j.Spec.Completions, j.Spec.Suspend = ptr.To[int32](1500), ptr.To[int32](1500), ptr.To(true)
@@ -582,17 +582,17 @@ func TestALargeJobStallsAfterItWasResumed(t *testing.T) {
 	s.edit(func(j *batchv1.Job) { j.Spec.Suspend = ptr.To(false) })
 	s.pass(time.Second)
 	if n := len(s.activePods()); n != 1500 {
-		t.Errorf("%d of 1500 pods were made within a second", n)
+		t.Errorf("%d of 1500 pods were created within a second", n)
 	}
 }
 
-func TestNothingIsRememberedOfAJobThatIsLookedAtAfterItsEnd(t *testing.T) {
+func TestSyncOfFinishedJobLeaksNoState(t *testing.T) {
 	s := newStory(t, Config{})
 	s.submit(func(*batchv1.Job) {})
 	s.settle()
 	s.finishAll(0)
 	s.pass(time.Minute)
-	s.c.queue.Add("default/j") // a timer of before
+	s.c.queue.Add("default/j") // an earlier timer
 	s.settle()
 	if n := len(s.c.states.Keys()); n != 0 {
 		t.Errorf("%d Jobs are remembered, want 0", n)

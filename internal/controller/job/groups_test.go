@@ -21,7 +21,7 @@ import (
 	"github.com/drover-dev/drover/internal/controller/reconciletest"
 )
 
-// withGroups lets the story's controller make Workloads and PodGroups, of which its caches do not know yet.
+// withGroups makes the controller create Workloads and PodGroups, which do not appear in its caches.
 func withGroups(s *story, client *fake.Clientset) {
 	s.c.groups = &jobGroups{
 		client:    client.SchedulingV1beta1(),
@@ -32,18 +32,18 @@ func withGroups(s *story, client *fake.Clientset) {
 
 func nothing(any) ([]string, error) { return nil, nil }
 
-// toldOfGroups returns the events that are not about pods, without the hashes in names.
-func (s *story) toldOfGroups() []string {
-	var told []string
+// groupEvents returns the events that are not about pods, without the hashes in names.
+func (s *story) groupEvents() []string {
+	var recorded []string
 	for _, e := range s.world.events {
 		if !strings.Contains(e, "pod: ") {
-			told = append(told, e)
+			recorded = append(recorded, e)
 		}
 	}
-	return told
+	return recorded
 }
 
-func TestTheGroupsOfAJobAreTold(t *testing.T) {
+func TestGroupCreationEmitsEvents(t *testing.T) {
 	s := newStory(t, Config{})
 	client := fake.NewClientset()
 	withGroups(s, client)
@@ -67,13 +67,13 @@ func TestTheGroupsOfAJobAreTold(t *testing.T) {
 		"j Normal WorkloadCreated: Created Workload " + workload + " for Job j",
 		"j Normal PodGroupCreated: Created PodGroup " + podGroup + " for Job j",
 	}
-	if diff := cmp.Diff(want, s.toldOfGroups()); diff != "" {
+	if diff := cmp.Diff(want, s.groupEvents()); diff != "" {
 		t.Errorf("events (-want +got):\n%s", diff)
 	}
 	s.checkInvariants()
 }
 
-func TestAWorkloadThatCannotBeMadeIsTold(t *testing.T) {
+func TestFailedWorkloadCreationEmitsEvent(t *testing.T) {
 	refused := errors.New("not today")
 	client := fake.NewClientset()
 	client.PrependReactor("create", "workloads", func(clienttesting.Action) (bool, runtime.Object, error) { return true, nil, refused })
@@ -94,20 +94,20 @@ func TestAWorkloadThatCannotBeMadeIsTold(t *testing.T) {
 			s := newStory(t, Config{})
 			withGroups(s, client)
 			s.submit(tc.change)
-			s.tellJobs(1)
+			s.deliverJobs(1)
 			s.work(1)
-			if diff := cmp.Diff([]string{tc.want}, s.toldOfGroups()); diff != "" {
+			if diff := cmp.Diff([]string{tc.want}, s.groupEvents()); diff != "" {
 				t.Errorf("events (-want +got):\n%s", diff)
 			}
 			if n := len(s.cluster.Pods()); n != 0 {
-				t.Errorf("%d pods were made without their group", n)
+				t.Errorf("%d pods were created without their group", n)
 			}
 		})
 	}
 }
 
-// TestAPodGroupThatSomebodyDeletedIsForgotten once had every later pod name it, and wait for ever.
-func TestAPodGroupThatSomebodyDeletedIsForgotten(t *testing.T) {
+// Later pods used to reference the deleted PodGroup and stay Pending.
+func TestDeletedPodGroupIsForgotten(t *testing.T) {
 	s := newStory(t, Config{})
 	client := fake.NewClientset()
 	client.PrependReactor("create", "*", func(a clienttesting.Action) (bool, runtime.Object, error) {
@@ -120,7 +120,7 @@ func TestAPodGroupThatSomebodyDeletedIsForgotten(t *testing.T) {
 	if first := s.firstPod(); first.Spec.SchedulingGroup == nil {
 		t.Fatal("the first pod has no group")
 	}
-	s.c.groups.workloads.Bookmark("8") // the caches know of the writes, and hold nothing: it was deleted
+	s.c.groups.workloads.Bookmark("8") // the caches have caught up and are empty, so it was deleted
 	s.c.groups.podGroups.Bookmark("8")
 	s.finishAll(0)
 	s.pass(time.Minute)

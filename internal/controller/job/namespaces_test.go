@@ -15,7 +15,7 @@ import (
 	"github.com/drover-dev/drover/internal/core/job"
 )
 
-func TestPodsOfOtherNamespacesDoNotCountWhateverTheyReferTo(t *testing.T) {
+func TestPodsInOtherNamespacesDoNotCount(t *testing.T) {
 	s := newStory(t, Config{})
 	s.submit(func(*batchv1.Job) {})
 	s.pass(time.Second)

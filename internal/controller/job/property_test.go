@@ -19,9 +19,9 @@ import (
 	"github.com/drover-dev/drover/internal/testutil/simulate"
 )
 
-// TestJobsKeepTheirPromisesWhateverHappens lets users, nodes, slow watches, failing requests and crashes do their worst to
-// random Jobs, and then lets the world come to rest. It fails with the seed, which -seed runs again.
-func TestJobsKeepTheirPromisesWhateverHappens(t *testing.T) {
+// TestJobInvariants subjects random Jobs to user edits, pod transitions, watch lag, failed requests and crashes, then
+// lets the cluster converge. A failure prints the seed, which -seed replays.
+func TestJobInvariants(t *testing.T) {
 	seeds := *reconciletest.SeedsFlag
 	first := uint64(1)
 	if *reconciletest.SeedFlag != 0 {
@@ -29,7 +29,7 @@ func TestJobsKeepTheirPromisesWhateverHappens(t *testing.T) {
 	}
 	steps, syncs, crashes := 0, 0, 0
 	for seed := first; seed < first+seeds; seed++ {
-		s := newStorm(t, seed)
+		s := newRandomRun(t, seed)
 		s.run(*reconciletest.StepsFlag)
 		steps += *reconciletest.StepsFlag
 		syncs += s.w.syncs
@@ -41,20 +41,20 @@ func TestJobsKeepTheirPromisesWhateverHappens(t *testing.T) {
 	t.Logf("%d seeds, %d steps, %d syncs, %d crashes in the middle of a sync", seeds, steps, syncs, crashes)
 }
 
-// storm is one random history.
-type storm struct {
+// randomRun is one random sequence of events.
+type randomRun struct {
 	t    *testing.T
 	w    *world
 	rng  *rand.Rand
 	seed uint64
 
-	faults float64 // probability that a request meets a fault
+	faults float64 // probability that a request fails
 }
 
-func newStorm(t *testing.T, seed uint64) *storm {
+func newRandomRun(t *testing.T, seed uint64) *randomRun {
 	t.Helper()
 	rng := rand.New(rand.NewPCG(seed, 42))
-	s := &storm{t: t, rng: rng, seed: seed, w: newWorld(t, Config{})}
+	s := &randomRun{t: t, rng: rng, seed: seed, w: newWorld(t, Config{})}
 	s.w.cfg.Options = job.DefaultOptions()
 	if rng.IntN(2) == 0 { // tight bounds, so that a few pods reach them
 		s.w.cfg.Options.MaxPerSync, s.w.cfg.Options.MaxUncounted = 3, 2
@@ -70,30 +70,30 @@ func newStorm(t *testing.T, seed uint64) *storm {
 	return s
 }
 
-func (s *storm) fault(request string) simulate.Fault {
+func (s *randomRun) fault(request string) simulate.Fault {
 	f := simulate.None
 	if s.rng.Float64() < s.faults {
 		f = []simulate.Fault{simulate.Refuse, simulate.Lose, simulate.Unreachable, simulate.CrashBefore, simulate.CrashAfter}[s.rng.IntN(5)]
 	}
-	s.tell("  %s fault=%d", request, f)
+	s.trace("  %s fault=%d", request, f)
 	return f
 }
 
-// tell prints a line of the history where one seed is run again.
-func (s *storm) tell(format string, args ...any) {
+// trace logs a step when a single seed is replayed.
+func (s *randomRun) trace(format string, args ...any) {
 	if *reconciletest.SeedFlag != 0 {
 		s.t.Logf(format, args...)
 	}
 }
 
-func (s *storm) maybe(v int32) *int32 {
+func (s *randomRun) maybe(v int32) *int32 {
 	if s.rng.IntN(2) == 0 {
 		return nil
 	}
 	return ptr.To(v)
 }
 
-func (s *storm) randomJob(name string) *batchv1.Job {
+func (s *randomRun) randomJob(name string) *batchv1.Job {
 	r := s.rng
 	j := &batchv1.Job{
 		ObjectMeta: metav1.ObjectMeta{Name: name, Namespace: "default"},
@@ -152,16 +152,16 @@ func onExit(code int32) *batchv1.PodFailurePolicyOnExitCodesRequirement {
 	return &batchv1.PodFailurePolicyOnExitCodesRequirement{Operator: batchv1.PodFailurePolicyOnExitCodesOpIn, Values: []int32{code}}
 }
 
-func (s *storm) run(steps int) {
+func (s *randomRun) run(steps int) {
 	for range steps {
 		version := s.w.cluster.Version()
 		s.step()
 		for _, ch := range s.w.cluster.Changes(version) {
 			switch {
 			case ch.Job != nil:
-				s.tell("job %s %s deleted=%v suspend=%v p=%d", ch.Job.Name, statusLine(ch.Job), ch.Deleted, *ch.Job.Spec.Suspend, *ch.Job.Spec.Parallelism)
+				s.trace("job %s %s deleted=%v suspend=%v p=%d", ch.Job.Name, statusLine(ch.Job), ch.Deleted, *ch.Job.Spec.Suspend, *ch.Job.Spec.Parallelism)
 			default:
-				s.tell("pod %s %s index=%s deleting=%v finalizers=%v gone=%v", ch.Pod.Name, ch.Pod.Status.Phase, ch.Pod.Annotations[batchv1.JobCompletionIndexAnnotation], ch.Pod.DeletionTimestamp != nil, ch.Pod.Finalizers, ch.Deleted)
+				s.trace("pod %s %s index=%s deleting=%v finalizers=%v gone=%v", ch.Pod.Name, ch.Pod.Status.Phase, ch.Pod.Annotations[batchv1.JobCompletionIndexAnnotation], ch.Pod.DeletionTimestamp != nil, ch.Pod.Finalizers, ch.Deleted)
 			}
 		}
 		if len(s.w.cluster.Violations()) > 0 {
@@ -172,18 +172,18 @@ func (s *storm) run(steps int) {
 	if s.t.Failed() {
 		return
 	}
-	s.calm()
+	s.converge()
 	s.w.checkInvariants()
 }
 
 // step does one random thing.
-func (s *storm) step() {
+func (s *randomRun) step() {
 	w, c, r := s.w, s.w.cluster, s.rng
 	switch r.IntN(20) {
 	case 0, 1, 2:
-		w.tellPods(r.IntN(4))
+		w.deliverPods(r.IntN(4))
 	case 3, 4, 5:
-		w.tellJobs(r.IntN(3))
+		w.deliverJobs(r.IntN(3))
 	case 6, 7, 8, 9:
 		w.work(1 + r.IntN(3))
 	case 10:
@@ -198,7 +198,7 @@ func (s *storm) step() {
 		}
 	case 15:
 		if p := s.randomPod(); p != nil && r.IntN(3) == 0 {
-			s.meddleWithPod(p)
+			s.disruptPod(p)
 		}
 	case 16:
 		if r.IntN(6) == 0 {
@@ -217,7 +217,7 @@ func (s *storm) step() {
 	}
 }
 
-func (s *storm) randomPod() *corev1.Pod {
+func (s *randomRun) randomPod() *corev1.Pod {
 	pods := s.w.cluster.Pods()
 	if len(pods) == 0 {
 		return nil
@@ -225,8 +225,8 @@ func (s *storm) randomPod() *corev1.Pod {
 	return pods[s.rng.IntN(len(pods))]
 }
 
-// movePod lets a node bring a pod one step further.
-func (s *storm) movePod(p *corev1.Pod) {
+// movePod advances a pod by one lifecycle step.
+func (s *randomRun) movePod(p *corev1.Pod) {
 	c, r := s.w.cluster, s.rng
 	switch r.IntN(6) {
 	case 0:
@@ -246,8 +246,8 @@ func (s *storm) movePod(p *corev1.Pod) {
 	}
 }
 
-// meddleWithPod does to a pod what a user or a drain may.
-func (s *storm) meddleWithPod(p *corev1.Pod) {
+// disruptPod changes a pod as a user or a node drain might.
+func (s *randomRun) disruptPod(p *corev1.Pod) {
 	c, r := s.w.cluster, s.rng
 	switch r.IntN(4) {
 	case 0, 1:
@@ -261,7 +261,7 @@ func (s *storm) meddleWithPod(p *corev1.Pod) {
 	}
 }
 
-func (s *storm) editJob() {
+func (s *randomRun) editJob() {
 	c, r := s.w.cluster, s.rng
 	c.Edit("default", "j", func(j *batchv1.Job) {
 		switch r.IntN(5) {
@@ -280,7 +280,7 @@ func (s *storm) editJob() {
 	})
 }
 
-func (s *storm) removeJob() {
+func (s *randomRun) removeJob() {
 	c := s.w.cluster
 	if s.rng.IntN(2) == 0 {
 		c.Remove("default", "j")
@@ -292,8 +292,8 @@ func (s *storm) removeJob() {
 	}
 }
 
-// calm ends all trouble, lets every pod end well, and checks that everything comes to its end.
-func (s *storm) calm() {
+// converge stops injecting faults, lets every pod succeed, and checks the final state.
+func (s *randomRun) converge() {
 	w, c := s.w, s.w.cluster
 	s.faults = 0
 	for range 400 {
@@ -342,13 +342,13 @@ func (s *storm) calm() {
 	}
 }
 
-// atRest reports whether nothing can happen any more.
-func (s *storm) atRest() bool {
+// atRest reports whether the cluster has converged.
+func (s *randomRun) atRest() bool {
 	j := s.w.cluster.FindJob("default", "j")
 	switch {
 	case j == nil || job.Finished(j) != nil && j.DeletionTimestamp == nil:
 	case j.DeletionTimestamp != nil:
-		return false // its pods must go, and then it
+		return false // its pods are deleted first
 	case !*j.Spec.Suspend && *j.Spec.Parallelism > 0:
 		return false
 	}

@@ -20,13 +20,13 @@ import (
 	"github.com/drover-dev/drover/internal/core/job"
 )
 
-// story tells the life of a Job turn by turn: what users and nodes do, and what can be seen then.
+// story records a Job's lifecycle step by step: the actions of users and nodes, and their visible results.
 type story struct {
 	*world
-	told    strings.Builder
-	version int64
-	events  int
-	began   time.Time
+	recorded strings.Builder
+	version  int64
+	events   int
+	began    time.Time
 }
 
 func newStory(t *testing.T, cfg Config) *story {
@@ -35,37 +35,37 @@ func newStory(t *testing.T, cfg Config) *story {
 	return &story{world: w, began: w.clock.Now()}
 }
 
-// turn says what happens, lets it happen and the controller react, and tells what has changed.
+// turn performs one action, lets the controller react, and records the changes.
 func (s *story) turn(what string, happen func()) {
-	fmt.Fprintf(&s.told, "%s\n", what)
+	fmt.Fprintf(&s.recorded, "%s\n", what)
 	happen()
 	s.settle()
-	s.tell()
+	s.recordChanges()
 }
 
 // after lets time pass.
 func (s *story) after(d time.Duration) {
-	fmt.Fprintf(&s.told, "%v pass\n", d)
+	fmt.Fprintf(&s.recorded, "%v pass\n", d)
 	s.pass(d)
-	s.tell()
+	s.recordChanges()
 }
 
-func (s *story) tell() {
+func (s *story) recordChanges() {
 	for _, ch := range s.cluster.Changes(s.version) {
 		s.version = ch.Version
 		switch {
 		case ch.Job != nil && ch.Deleted:
-			fmt.Fprintf(&s.told, "    job %s is gone\n", ch.Job.Name)
+			fmt.Fprintf(&s.recorded, "    job %s is gone\n", ch.Job.Name)
 		case ch.Job != nil:
-			fmt.Fprintf(&s.told, "    job %s: %s\n", ch.Job.Name, statusLine(ch.Job))
+			fmt.Fprintf(&s.recorded, "    job %s: %s\n", ch.Job.Name, statusLine(ch.Job))
 		case ch.Deleted:
-			fmt.Fprintf(&s.told, "    pod %s is gone\n", ch.Pod.Name)
+			fmt.Fprintf(&s.recorded, "    pod %s is gone\n", ch.Pod.Name)
 		default:
-			fmt.Fprintf(&s.told, "    pod %s: %s\n", ch.Pod.Name, podLine(ch.Pod))
+			fmt.Fprintf(&s.recorded, "    pod %s: %s\n", ch.Pod.Name, podLine(ch.Pod))
 		}
 	}
 	for _, e := range s.world.events[s.events:] {
-		fmt.Fprintf(&s.told, "    event on %s\n", e)
+		fmt.Fprintf(&s.recorded, "    event on %s\n", e)
 	}
 	s.events = len(s.world.events)
 }
@@ -93,13 +93,13 @@ func (s *story) end() {
 	path := filepath.Join("testdata", strings.ReplaceAll(strings.TrimPrefix(s.t.Name(), "TestStory"), "/", "")+".golden")
 	if *reconciletest.Update {
 		reconciletest.Must(s.t, os.MkdirAll("testdata", 0o755))
-		reconciletest.Must(s.t, os.WriteFile(path, []byte(s.told.String()), 0o644))
+		reconciletest.Must(s.t, os.WriteFile(path, []byte(s.recorded.String()), 0o644))
 		return
 	}
 	want, err := os.ReadFile(path)
 	reconciletest.Must(s.t, err)
-	if diff := cmp.Diff(string(want), s.told.String()); diff != "" {
-		s.t.Errorf("story (-%s +told), rewrite with -update:\n%s", path, diff)
+	if diff := cmp.Diff(string(want), s.recorded.String()); diff != "" {
+		s.t.Errorf("story (-%s +got), rewrite with -update:\n%s", path, diff)
 	}
 }
 
@@ -112,7 +112,7 @@ func (s *story) submit(change func(*batchv1.Job)) {
 
 func (s *story) edit(change func(*batchv1.Job)) { s.cluster.Edit("default", "j", change) }
 
-// podAt returns the newest pod of an index that has not ended.
+// podAt returns the newest unfinished pod of an index.
 func (s *story) podAt(index string) *corev1.Pod {
 	s.t.Helper()
 	for _, p := range s.activePods() {
@@ -120,7 +120,7 @@ func (s *story) podAt(index string) *corev1.Pod {
 			return p
 		}
 	}
-	s.t.Fatalf("no pod is at work on index %s; told so far:\n%s", index, s.told.String())
+	s.t.Fatalf("no pod is at work on index %s; transcript:\n%s", index, s.recorded.String())
 	return nil
 }
 
@@ -128,7 +128,7 @@ func (s *story) firstPod() *corev1.Pod {
 	s.t.Helper()
 	active := s.activePods()
 	if len(active) == 0 {
-		s.t.Fatalf("no pod is at work; told so far:\n%s", s.told.String())
+		s.t.Fatalf("no pod is at work; transcript:\n%s", s.recorded.String())
 	}
 	return active[0]
 }

@@ -26,8 +26,7 @@ import (
 	"github.com/drover-dev/drover/internal/testutil/simulate"
 )
 
-// world is a simulated cluster with a Job controller on it that a test moves by hand: what the watches have told, what is
-// worked off and what time it is.
+// world is a simulated cluster with a Job controller. The test controls watch delivery, syncs and the clock.
 type world struct {
 	t       *testing.T
 	cluster *simulate.Cluster
@@ -53,7 +52,7 @@ func newWorld(t *testing.T, cfg Config) *world {
 	return w
 }
 
-// start begins a controller that knows nothing yet, as after a restart of its process, and lets it list the cluster.
+// start starts a controller without state, as after a restart, and fills its caches.
 func (w *world) start() {
 	w.queues = map[string]*reconciletest.ManualQueue{}
 	w.c = newController(w.cfg, simulatedAPI{w.cluster}, w, w.clock, slog.New(slog.DiscardHandler), func(name string, _ int) reconcile.Queue {
@@ -93,8 +92,8 @@ func (w *world) Event(o runtime.Object, eventType, reason, message string) {
 	w.events = append(w.events, fmt.Sprintf("%s %s %s: %s", j.Name, eventType, reason, message))
 }
 
-// tellJobs and tellPods deliver up to n messages of a watch.
-func (w *world) tellJobs(n int) {
+// deliverJobs and deliverPods deliver up to n watch events.
+func (w *world) deliverJobs(n int) {
 	var slim informers.CacheTransformer
 	for _, ch := range w.cluster.Changes(w.seenJobs) {
 		if ch.Job == nil {
@@ -122,7 +121,7 @@ func (w *world) tellJobs(n int) {
 	}
 }
 
-func (w *world) tellPods(n int) {
+func (w *world) deliverPods(n int) {
 	var slim informers.CacheTransformer
 	for _, ch := range w.cluster.Changes(w.seenPods) {
 		if ch.Pod == nil {
@@ -153,7 +152,7 @@ func (w *world) tellPods(n int) {
 	}
 }
 
-// work handles up to n due keys. A crash of the controller's process ends it, and a new one takes over.
+// work syncs up to n due keys. If the controller crashes, a new one takes over.
 func (w *world) work(n int) (worked bool) {
 	for range n {
 		name, key, ok := w.nextDue()
@@ -195,12 +194,12 @@ func (w *world) handle(name, key string) {
 	}
 }
 
-// settle lets the watches tell everything and works off what is due, until nothing is left to do now.
+// settle delivers all watch events and syncs due keys until the controller is idle.
 func (w *world) settle() {
 	w.t.Helper()
 	for range 10_000 {
-		w.tellJobs(math.MaxInt)
-		w.tellPods(math.MaxInt)
+		w.deliverJobs(math.MaxInt)
+		w.deliverPods(math.MaxInt)
 		if !w.work(1) {
 			return
 		}
@@ -208,7 +207,7 @@ func (w *world) settle() {
 	w.t.Fatalf("the controller does not come to rest; last errors: %v", w.lastErrors[max(0, len(w.lastErrors)-3):])
 }
 
-// pass moves the clock, and works off what becomes due on the way.
+// pass advances the clock and syncs keys as they become due.
 func (w *world) pass(d time.Duration) {
 	w.t.Helper()
 	end := w.clock.Now().Add(d)
@@ -279,7 +278,7 @@ func statusLine(j *batchv1.Job) string {
 	return b.String()
 }
 
-// podsOf returns the pods of a Job that are at work, by name.
+// podsOf returns the active pods of a Job, sorted by name.
 func (w *world) activePods() []*corev1.Pod {
 	var active []*corev1.Pod
 	for _, p := range w.cluster.Pods() {

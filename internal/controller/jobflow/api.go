@@ -66,8 +66,8 @@ func (c flowClient) DeleteJob(ctx context.Context, namespace string, job jobflow
 
 // prober runs HTTP and TCP probes against pods.
 type prober interface {
-	// Ask reports whether the probe succeeds. A timeout is a failure.
-	Ask(ctx context.Context, q jobflow.Question) bool
+	// Probe reports whether the probe succeeds. A timeout is a failure.
+	Probe(ctx context.Context, q jobflow.Question) bool
 }
 
 // probeTimeout limits one probe.
@@ -89,8 +89,8 @@ func newHTTPProber() *httpProber {
 	return p
 }
 
-// Ask implements prober.
-func (p *httpProber) Ask(ctx context.Context, q jobflow.Question) bool {
+// Probe implements prober.
+func (p *httpProber) Probe(ctx context.Context, q jobflow.Question) bool {
 	address := net.JoinHostPort(q.Address, strconv.Itoa(q.Port))
 	if !q.HTTP {
 		c, err := p.dialer.DialContext(ctx, "tcp", address)
@@ -111,10 +111,10 @@ func (p *httpProber) Ask(ctx context.Context, q jobflow.Question) bool {
 			r.Host = q.HeaderValue
 		}
 	}
-	answer, err := p.client.Do(r)
+	resp, err := p.client.Do(r)
 	if err != nil {
 		return false
 	}
-	_ = answer.Body.Close() // only the status matters
-	return answer.StatusCode >= http.StatusOK && answer.StatusCode < http.StatusBadRequest
+	_ = resp.Body.Close() // only the status matters
+	return resp.StatusCode >= http.StatusOK && resp.StatusCode < http.StatusBadRequest
 }

@@ -66,15 +66,15 @@ type Controller struct {
 	runner *reconcile.Runner
 }
 
-// New returns a Controller. It starts nothing; the caller starts the informers of kinds.
-func New(cfg Config, vc *client.Client, kinds *informers.KubeCaches, caches *informers.VolcanoCaches, events reconcile.EventSink, c clock.WithTicker, log *slog.Logger) (*Controller, error) {
+// New returns a Controller. It starts nothing; the caller starts the informers of kubeCaches.
+func New(cfg Config, vc *client.Client, kubeCaches *informers.KubeCaches, caches *informers.VolcanoCaches, events reconcile.EventSink, c clock.WithTicker, log *slog.Logger) (*Controller, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("configuring the JobFlow controller: %w", err)
 	}
 	registerFlowMetrics()
 	fc := newController(cfg, flowClient{vc}, newHTTPProber(), events, c, log)
-	pods := kinds.Pods()
-	if _, there := pods.GetIndexer().GetIndexers()[informers.PodsOfJob]; !there {
+	pods := kubeCaches.Pods()
+	if _, exists := pods.GetIndexer().GetIndexers()[informers.PodsOfJob]; !exists {
 		if err := pods.AddIndexers(informers.PodIndexers); err != nil {
 			return nil, fmt.Errorf("indexing pods: %w", err)
 		}
@@ -89,7 +89,7 @@ func New(cfg Config, vc *client.Client, kinds *informers.KubeCaches, caches *inf
 	fc.informers, fc.caches = []cache.SharedIndexInformer{flows, templates}, caches
 	fc.flows, fc.templates, fc.jobs, fc.pods = flows.GetIndexer(), templates.GetIndexer(), caches.Jobs.GetIndexer(), pods.GetIndexer()
 	errs := []error{
-		caches.Jobs.AddIndexers(templateIndexers), pods.SetTransform(slim.Pod), flows.SetTransform(slim.Unmanaged), templates.SetTransform(slim.Unmanaged),
+		caches.Jobs.AddIndexers(templateIndexers), pods.SetTransform(slim.Pod), flows.SetTransform(slim.DropManagedFields), templates.SetTransform(slim.DropManagedFields),
 	}
 	watch := func(informer cache.SharedIndexInformer, handler cache.ResourceEventHandler) {
 		registration, err := informer.AddEventHandler(handler)

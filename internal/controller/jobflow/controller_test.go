@@ -34,7 +34,7 @@ import (
 	"github.com/drover-dev/drover/internal/core/jobflow"
 )
 
-// flowWorld is an API server with one JobFlow, and a controller on it that a test moves by hand.
+// flowWorld is an API server with one JobFlow, and a controller that the test drives step by step.
 type flowWorld struct {
 	t       *testing.T
 	c       *Controller
@@ -44,9 +44,9 @@ type flowWorld struct {
 	jobs    map[string]*batch.Job
 	dead    map[string]*batch.Job // as they were when they were deleted
 	created []string
-	up      bool // pods answer
+	up      bool // probes succeed
 	events  []string
-	// trouble says what becomes of the next write of that name: nil, or an error; lost ones are carried out all the same.
+	// trouble returns the error, if any, for the next write of that name. A write whose response is lost is still applied.
 	trouble func(verb string) (err error, lost bool)
 	before  func(verb string) // is called before each request
 }
@@ -67,7 +67,7 @@ func (w *flowWorld) next() string {
 	return strconv.FormatInt(w.version, 10)
 }
 
-// start begins a controller that knows nothing yet, and lets it list everything.
+// start starts a controller without state and fills its caches.
 func (w *flowWorld) start() {
 	w.c = newController(Config{}, w, w, w, w.clock, slog.New(slog.DiscardHandler))
 	for _, q := range []*reconcile.Queue{&w.c.queue, &w.c.status} {
@@ -140,8 +140,8 @@ func (w *flowWorld) Event(_ runtime.Object, eventType, reason, message string) {
 	w.events = append(w.events, eventType+" "+reason+": "+message)
 }
 
-// Ask implements prober.
-func (w *flowWorld) Ask(context.Context, jobflow.Question) bool { return w.up }
+// Probe implements prober.
+func (w *flowWorld) Probe(context.Context, jobflow.Question) bool { return w.up }
 
 // The methods that follow implement flowAPI.
 
@@ -220,7 +220,7 @@ func dependent(name string, on ...string) flow.Flow {
 
 var errAway = apierrors.NewTimeoutError("away", 1)
 
-func TestAJobOfAFlowIsMadeOnceWhileTheCacheIsBehind(t *testing.T) {
+func TestJobIsCreatedOnceWhileTheCacheLags(t *testing.T) {
 	w := newFlowWorld(t, flow.Flow{Name: "a"}, dependent("b", "a"))
 	for range 3 {
 		reconciletest.Must(t, w.sync())
@@ -234,7 +234,7 @@ func TestAJobOfAFlowIsMadeOnceWhileTheCacheIsBehind(t *testing.T) {
 	}
 }
 
-func TestALostAnswerMakesNoSecondJobOfAFlow(t *testing.T) {
+func TestLostResponseCreatesNoSecondJob(t *testing.T) {
 	w := newFlowWorld(t, flow.Flow{Name: "a"})
 	w.trouble = func(verb string) (error, bool) {
 		if verb == "create" && len(w.created) == 0 {
@@ -252,12 +252,12 @@ func TestALostAnswerMakesNoSecondJobOfAFlow(t *testing.T) {
 	w.expect([]string{"f-a"}, flow.Succeed)
 }
 
-func TestAConflictOverAFlowIsResolvedOnWhatIsStored(t *testing.T) {
+func TestConflictIsResolvedFromTheStoredFlow(t *testing.T) {
 	w := newFlowWorld(t, flow.Flow{Name: "a"})
 	w.before = func(verb string) {
 		if verb == "status" {
 			w.before = func(string) {}
-			w.flow = w.flow.DeepCopy() // somebody adds an entry
+			w.flow = w.flow.DeepCopy() // a user adds a step
 			w.flow.ResourceVersion, w.flow.Spec.Flows = w.next(), append(w.flow.Spec.Flows, flow.Flow{Name: "b"})
 			reconciletest.Must(t, w.c.templates.Add(&flow.JobTemplate{ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "b"}}))
 		}
@@ -266,10 +266,10 @@ func TestAConflictOverAFlowIsResolvedOnWhatIsStored(t *testing.T) {
 	w.expect([]string{"f-a", "f-b"}, flow.Pending)
 }
 
-func TestARefusedJobIsToldOnceAndTriedAgain(t *testing.T) {
+func TestRejectedJobIsReportedOnceAndRetried(t *testing.T) {
 	cases := map[string]struct {
-		refusal error
-		told    string
+		refusal  error
+		recorded string
 	}{
 		"by admission":                    {apierrors.NewForbidden(batch.GroupVersion.WithResource("jobs").GroupResource(), "f-a", fmt.Errorf("no such queue")), `jobs.batch.volcano.sh "f-a" is forbidden: no such queue`},
 		"as nobody answers for a webhook": {apierrors.NewInternalError(errors.New(`failed calling webhook "mutatejob.volcano.sh"`)), `Internal error occurred: failed calling webhook "mutatejob.volcano.sh"`},
@@ -288,7 +288,7 @@ func TestARefusedJobIsToldOnceAndTriedAgain(t *testing.T) {
 					t.Error("the refusal is no error")
 				}
 			}
-			want := []string{"Warning FailedCreate: job f-a could not be created: " + tc.told}
+			want := []string{"Warning FailedCreate: job f-a could not be created: " + tc.recorded}
 			if diff := cmp.Diff(want, w.events); diff != "" {
 				t.Errorf("events (-want +got):\n%s", diff)
 			}
@@ -299,7 +299,7 @@ func TestARefusedJobIsToldOnceAndTriedAgain(t *testing.T) {
 	}
 }
 
-func TestAJobThatIsGoneAtOnceAfterItsEndHasCompleted(t *testing.T) {
+func TestJobDeletedRightAfterCompletionCountsAsCompleted(t *testing.T) {
 	w := newFlowWorld(t, flow.Flow{Name: "a"}, dependent("b", "a"))
 	reconciletest.Must(t, w.sync())
 	w.tellJobs()
@@ -310,7 +310,7 @@ func TestAJobThatIsGoneAtOnceAfterItsEndHasCompleted(t *testing.T) {
 	w.expect([]string{"f-a", "f-b"}, flow.Running)
 }
 
-func TestPodsAreAskedUntilTheyAnswer(t *testing.T) {
+func TestProbesAreRetriedUntilTheySucceed(t *testing.T) {
 	second := dependent("b", "a")
 	second.DependsOn.Probe = &flow.Probe{TCPSocketList: []flow.TCPSocket{{Port: 80}}}
 	w := newFlowWorld(t, flow.Flow{Name: "a"}, second)
@@ -331,7 +331,7 @@ func TestPodsAreAskedUntilTheyAnswer(t *testing.T) {
 	w.expect([]string{"f-a", "f-b"}, flow.Running)
 }
 
-func TestQuestionsAreAskedOverTheNetwork(t *testing.T) {
+func TestProbesUseTheNetwork(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case r.URL.Path == "/ready" && r.Header.Get("X-From") == "flow":
@@ -345,7 +345,7 @@ func TestQuestionsAreAskedOverTheNetwork(t *testing.T) {
 	}))
 	defer server.Close()
 	address := server.Listener.Addr().(*net.TCPAddr)
-	const free = 1 // nobody is given this port who asks for any, as other tests do meanwhile
+	const free = 1 // never assigned as an ephemeral port to concurrent tests
 	prober := newHTTPProber()
 	prober.client.Timeout, prober.dialer.Timeout = time.Minute, time.Minute // a busy machine may take longer than a pod should
 	cases := map[string]struct {
@@ -366,15 +366,15 @@ func TestQuestionsAreAskedOverTheNetwork(t *testing.T) {
 			if tc.q.Port == 0 {
 				tc.q.Port = address.Port
 			}
-			if got := prober.Ask(t.Context(), tc.q); got != tc.want {
+			if got := prober.Probe(t.Context(), tc.q); got != tc.want {
 				t.Errorf("answer %t, want %t", got, tc.want)
 			}
 		})
 	}
 }
 
-// FuzzController has a controller run a flow while requests fail, answers are lost, caches are behind and processes end. No
-// Job is made twice or before its targets have completed, and the flow succeeds in the end.
+// FuzzController runs a flow with failed requests, lost responses, cache lag and crashes. No Job is created twice or
+// before its targets have completed, and the flow eventually succeeds.
 func FuzzController(f *testing.F) {
 	for seed := range uint64(100) {
 		f.Add(seed)
@@ -429,7 +429,7 @@ func FuzzController(f *testing.F) {
 					w.setPhase(name, batch.Running)
 				}
 			default:
-				_ = w.sync() // it is tried again
+				_ = w.sync() // it is retried
 			}
 			for _, name := range w.created[before:] {
 				i := slices.IndexFunc(entries, func(e flow.Flow) bool { return jobflow.JobName("f", e.Name) == name })

@@ -49,9 +49,9 @@ type flowSync struct {
 }
 
 func (s *flowSync) run(ctx context.Context) error {
-	answers := map[jobflow.Question]bool{}
+	results := map[jobflow.Question]bool{}
 	for round := 0; round < maxStepsPerSync; {
-		o, err := s.observe(answers)
+		o, err := s.observe(results)
 		if err != nil {
 			return err
 		}
@@ -59,7 +59,7 @@ func (s *flowSync) run(ctx context.Context) error {
 		s.c.log.Debug("Decided", "jobFlow", s.key, "because", plan.Because)
 		s.emitOnce(plan.Events)
 		if len(plan.Ask) > 0 {
-			s.ask(ctx, plan.Ask, answers)
+			s.runProbes(ctx, plan.Ask, results)
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
@@ -103,25 +103,25 @@ func (s *flowSync) emitOnce(events []jobflow.Event) {
 	}
 }
 
-func (s *flowSync) ask(ctx context.Context, questions []jobflow.Question, answers map[jobflow.Question]bool) {
+func (s *flowSync) runProbes(ctx context.Context, probes []jobflow.Question, results map[jobflow.Question]bool) {
 	var mu sync.Mutex
-	var asking sync.WaitGroup
-	for _, q := range questions {
-		asking.Go(func() {
-			yes := s.c.prober.Ask(ctx, q)
+	var probing sync.WaitGroup
+	for _, q := range probes {
+		probing.Go(func() {
+			ok := s.c.prober.Probe(ctx, q)
 			mu.Lock()
 			defer mu.Unlock()
-			answers[q] = yes
+			results[q] = ok
 		})
 	}
-	asking.Wait()
+	probing.Wait()
 }
 
 // observe collects the input of the next decision.
-func (s *flowSync) observe(answers map[jobflow.Question]bool) (jobflow.Observed, error) {
+func (s *flowSync) observe(results map[jobflow.Question]bool) (jobflow.Observed, error) {
 	c, namespace := s.c, s.flow.Namespace
 	o := jobflow.Observed{
-		Flow: s.flow, Templates: map[string]*flow.JobTemplate{}, Jobs: map[string]*batch.Job{}, Gone: s.state.goneJobs(), Answers: answers, Now: c.clock.Now(),
+		Flow: s.flow, Templates: map[string]*flow.JobTemplate{}, Jobs: map[string]*batch.Job{}, Gone: s.state.goneJobs(), Answers: results, Now: c.clock.Now(),
 	}
 	for i := range s.flow.Spec.Flows {
 		name := s.flow.Spec.Flows[i].Name

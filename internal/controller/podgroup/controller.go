@@ -66,7 +66,7 @@ func New(cfg Config, kube kubernetes.Interface, vc *client.Client, kubeCaches *i
 		c.spec.Watch(pods, reconcile.HandlerOf(c.podChanged, func(_, p *corev1.Pod) { c.podChanged(p) }, func(*corev1.Pod) {})))
 	for _, sets := range []cache.SharedIndexInformer{c.setCaches.ReplicaSets(), c.setCaches.StatefulSets()} {
 		c.sets = append(c.sets, sets.GetIndexer())
-		err = errors.Join(err, sets.SetTransform(slimSet),
+		err = errors.Join(err, sets.SetTransform(trimSet),
 			c.spec.Watch(sets, reconcile.HandlerOf(c.setChanged, func(_, s metav1.Object) { c.setChanged(s) }, func(metav1.Object) {})))
 	}
 	if err != nil {

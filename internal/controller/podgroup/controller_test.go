@@ -22,7 +22,7 @@ import (
 	"github.com/drover-dev/drover/internal/controller/reconciletest"
 )
 
-// plainWorld has one pod and the PodGroups that are made for it.
+// plainWorld has one pod and the PodGroups created for it.
 type plainWorld struct {
 	pod    *corev1.Pod
 	owner  map[string]string

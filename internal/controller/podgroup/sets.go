@@ -15,18 +15,18 @@ import (
 	"github.com/drover-dev/drover/internal/core/gang"
 )
 
-// slimSet keeps the identity and replica count of a ReplicaSet or StatefulSet.
-func slimSet(obj any) (any, error) {
+// trimSet keeps the identity and replica count of a ReplicaSet or StatefulSet.
+func trimSet(obj any) (any, error) {
 	switch s := obj.(type) {
 	case *appsv1.ReplicaSet:
-		*s = appsv1.ReplicaSet{ObjectMeta: slimMeta(s), Spec: appsv1.ReplicaSetSpec{Replicas: s.Spec.Replicas}}
+		*s = appsv1.ReplicaSet{ObjectMeta: trimMeta(s), Spec: appsv1.ReplicaSetSpec{Replicas: s.Spec.Replicas}}
 	case *appsv1.StatefulSet:
-		*s = appsv1.StatefulSet{ObjectMeta: slimMeta(s), Spec: appsv1.StatefulSetSpec{Replicas: s.Spec.Replicas}}
+		*s = appsv1.StatefulSet{ObjectMeta: trimMeta(s), Spec: appsv1.StatefulSetSpec{Replicas: s.Spec.Replicas}}
 	}
 	return obj, nil
 }
 
-func slimMeta(o metav1.Object) metav1.ObjectMeta {
+func trimMeta(o metav1.Object) metav1.ObjectMeta {
 	return metav1.ObjectMeta{Namespace: o.GetNamespace(), Name: o.GetName(), UID: o.GetUID(), ResourceVersion: o.GetResourceVersion()}
 }
 

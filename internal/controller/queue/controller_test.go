@@ -31,13 +31,13 @@ import (
 
 // queueWorld is a Controller and what it has written, in order.
 type queueWorld struct {
-	t       *testing.T
-	c       *Controller
-	clock   *clocktesting.FakeClock
-	version int
-	told    []string
-	fail    map[string]bool              // requests by verb that fail once
-	ahead   map[string]*scheduling.Queue // what the cache does not have yet
+	t        *testing.T
+	c        *Controller
+	clock    *clocktesting.FakeClock
+	version  int
+	recorded []string
+	fail     map[string]bool              // requests by verb that fail once
+	ahead    map[string]*scheduling.Queue // what the cache does not have yet
 }
 
 func newQueueWorld(t *testing.T) *queueWorld {
@@ -56,7 +56,7 @@ func (w *queueWorld) say(verb, format string, args ...any) error {
 		w.fail[verb] = false
 		return fmt.Errorf("no answer")
 	}
-	w.told = append(w.told, verb+" "+fmt.Sprintf(format, args...))
+	w.recorded = append(w.recorded, verb+" "+fmt.Sprintf(format, args...))
 	return nil
 }
 
@@ -122,7 +122,7 @@ func (w *queueWorld) ApplyQueueStatus(_ context.Context, name string, text []byt
 	reconciletest.Must(w.t, json.Unmarshal(text, &patch))
 	has := ""
 	if patch.Status.Allocated != nil && len(patch.Status.Allocated) == 0 {
-		return nil, apierrors.NewBadRequest("status.allocated: Invalid value: \"null\"") // what an API server makes of an empty map that was not empty
+		return nil, apierrors.NewBadRequest("status.allocated: Invalid value: \"null\"") // the API server's result when a filled map is emptied
 	}
 	if n := patch.Status.Allocated; len(n) > 0 {
 		has = fmt.Sprintf(" has %s CPUs in %s pods", n.Cpu(), n.Pods())
@@ -173,13 +173,13 @@ func (w *queueWorld) expect(d time.Duration, want ...string) {
 			break
 		}
 	}
-	if diff := cmp.Diff(want, w.told); diff != "" {
+	if diff := cmp.Diff(want, w.recorded); diff != "" {
 		w.t.Errorf("written (-want +got):\n%s", diff)
 	}
-	w.told = nil
+	w.recorded = nil
 }
 
-func TestAQueueOpensClosesAndTakesOthersAlong(t *testing.T) {
+func TestQueueStatePropagatesToChildren(t *testing.T) {
 	w := newQueueWorld(t)
 	w.put(&scheduling.Queue{ObjectMeta: metav1.ObjectMeta{Name: "q"}})
 	w.put(&scheduling.Queue{ObjectMeta: metav1.ObjectMeta{Name: "below"}, Spec: scheduling.QueueSpec{Parent: "q"}})
@@ -203,7 +203,7 @@ func TestAQueueOpensClosesAndTakesOthersAlong(t *testing.T) {
 	w.expect(time.Hour)
 }
 
-func TestAQueueIsClosedInTheMomentAfterItsCreation(t *testing.T) {
+func TestQueueIsClosedRightAfterCreation(t *testing.T) {
 	w := newQueueWorld(t)
 	w.ahead["q"] = &scheduling.Queue{ObjectMeta: metav1.ObjectMeta{Name: "q"}, Spec: scheduling.QueueSpec{Parent: "root"}}
 	w.command("c", "CloseQueue", "q") // it comes before the queue does
@@ -239,7 +239,7 @@ func TestCountsAreCoalescedForAtMostOneSecond(t *testing.T) {
 	w.expect(time.Hour)
 }
 
-// pod lets a pod of the PodGroup g come or change.
+// pod adds or updates a pod of the PodGroup g.
 func (w *queueWorld) pod(name, node string, phase corev1.PodPhase) {
 	p := &corev1.Pod{
 		ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: name, Annotations: map[string]string{batch.GroupNameKey: "g"}},
@@ -258,7 +258,7 @@ func (w *queueWorld) pod(name, node string, phase corev1.PodPhase) {
 	}
 }
 
-func TestQueuesSayWhatTheirPodsHaveAndNotWithEachPod(t *testing.T) {
+func TestAllocatedResourcesAreReportedAndCoalesced(t *testing.T) {
 	w := newQueueWorld(t)
 	w.c.pods = cache.NewIndexer(cache.MetaNamespaceKeyFunc, cache.Indexers{informers.PodsOfGroup: informers.PodsByGroup})
 	w.put(&scheduling.Queue{ObjectMeta: metav1.ObjectMeta{Name: "q"}, Spec: scheduling.QueueSpec{Parent: "up"}})
@@ -296,7 +296,7 @@ func TestQueuesSayWhatTheirPodsHaveAndNotWithEachPod(t *testing.T) {
 	w.expect(time.Hour)
 }
 
-func TestAQueueIsClosedThatHasTheNameOfAClosedOne(t *testing.T) {
+func TestRecreatedQueueIsClosedAgain(t *testing.T) {
 	w := newQueueWorld(t)
 	queue := func(id types.UID, state scheduling.QueueState) *scheduling.Queue {
 		return &scheduling.Queue{ObjectMeta: metav1.ObjectMeta{Name: "q", UID: id}, Spec: scheduling.QueueSpec{Parent: "root"}, Status: scheduling.QueueStatus{State: state}}

@@ -13,15 +13,15 @@ import (
 
 // TestReplacedObjectIsReportedAsDeleteAndAdd once left pods of a replaced Job behind for ever.
 func TestReplacedObjectIsReportedAsDeleteAndAdd(t *testing.T) {
-	var told []string
+	var recorded []string
 	say := func(what string) func(*corev1.Pod) {
-		return func(p *corev1.Pod) { told = append(told, what+" "+string(p.UID)) }
+		return func(p *corev1.Pod) { recorded = append(recorded, what+" "+string(p.UID)) }
 	}
-	h := HandlerOf(say("added"), func(before, after *corev1.Pod) { told = append(told, "updated "+string(before.UID)) }, say("deleted"))
+	h := HandlerOf(say("added"), func(before, after *corev1.Pod) { recorded = append(recorded, "updated "+string(before.UID)) }, say("deleted"))
 	pod := func(id types.UID) *corev1.Pod { return &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "p", UID: id}} }
 	h.OnUpdate(pod("a"), pod("a"))
 	h.OnUpdate(pod("a"), pod("b"))
-	if diff := cmp.Diff([]string{"updated a", "deleted a", "added b"}, told); diff != "" {
-		t.Errorf("told (-want +got):\n%s", diff)
+	if diff := cmp.Diff([]string{"updated a", "deleted a", "added b"}, recorded); diff != "" {
+		t.Errorf("recorded (-want +got):\n%s", diff)
 	}
 }

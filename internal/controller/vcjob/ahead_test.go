@@ -17,9 +17,9 @@ import (
 	"github.com/drover-dev/drover/internal/controller/reconciletest"
 )
 
-// What is tested here happened because one cache was ahead of another, or because somebody believed a reference that anybody can write.
+// Regression tests for caches that lag each other, and for owner references that any user can write.
 
-// lateIndexer has something happen once, right after a list was read.
+// lateIndexer runs a hook once, right after a list is read.
 type lateIndexer struct {
 	cache.Indexer
 	after func()
@@ -34,7 +34,7 @@ func (l *lateIndexer) ByIndex(name, value string) ([]any, error) {
 	return found, err
 }
 
-func TestAPodThatIsSeenInTheMomentAfterItsCreationIsNotTakenForEvicted(t *testing.T) {
+func TestPodAddedDuringSyncIsNotTreatedAsEvicted(t *testing.T) {
 	w := newVCWorld(t, Config{})
 	w.submit(vcJob(vcTask("t", 2), vcPolicy(batch.PodEvictedEvent, batch.RestartJobAction)))
 	w.settle()
@@ -43,9 +43,9 @@ func TestAPodThatIsSeenInTheMomentAfterItsCreationIsNotTakenForEvicted(t *testin
 	var seen func()
 	seen = func() {
 		late.after = seen
-		if len(w.cluster.Pods()) > 0 { // they were made, and this list is without them
+		if len(w.cluster.Pods()) > 0 { // the pods exist, but are missing from this list
 			late.after = nil
-			w.tellPods(math.MaxInt)
+			w.deliverPods(math.MaxInt)
 		}
 	}
 	late.after = seen
@@ -58,7 +58,7 @@ func TestAPodThatIsSeenInTheMomentAfterItsCreationIsNotTakenForEvicted(t *testin
 	}
 }
 
-func TestACommandForANewJobWaitsUntilTheOldOneOfThatNameIsForgotten(t *testing.T) {
+func TestCommandForRecreatedJobWaitsForTheCache(t *testing.T) {
 	w := newVCWorld(t, Config{})
 	start := func() {
 		w.submit(vcJob(vcTask("t", 1)))
@@ -86,7 +86,7 @@ func TestACommandForANewJobWaitsUntilTheOldOneOfThatNameIsForgotten(t *testing.T
 	}
 }
 
-func TestPodsOfOtherNamespacesRestartNoJobOfVolcano(t *testing.T) {
+func TestPodsInOtherNamespacesDoNotRestartAJob(t *testing.T) {
 	w := newVCWorld(t, Config{})
 	w.submit(vcJob(vcTask("t", 1), vcPolicy(batch.PodEvictedEvent, batch.RestartJobAction), vcPolicy(batch.PodFailedEvent, batch.RestartJobAction)))
 	w.settle()
@@ -109,8 +109,8 @@ func TestPodsOfOtherNamespacesRestartNoJobOfVolcano(t *testing.T) {
 	}
 }
 
-// deleteTogether deletes pods as others do. The end of the first is told before the Job is looked at, and that of the others in the moment after
-// its pods were listed.
+// deleteTogether deletes pods as another client would. The first delete event arrives before the sync, and the others
+// just after the sync has listed the pods.
 func (w *vcWorld) deleteTogether(pods ...*corev1.Pod) {
 	w.t.Helper()
 	for _, p := range pods {
@@ -126,7 +126,7 @@ func (w *vcWorld) deleteTogether(pods ...*corev1.Pod) {
 		}
 	}
 	all := w.c.pods
-	w.c.pods = &lateIndexer{Indexer: all, after: func() { w.tellPods(math.MaxInt) }}
+	w.c.pods = &lateIndexer{Indexer: all, after: func() { w.deliverPods(math.MaxInt) }}
 	w.settle()
 	w.c.pods = all
 }
@@ -144,7 +144,7 @@ func (w *vcWorld) running(j *batch.Job) {
 	}
 }
 
-func TestAnEvictionIsActedOnAlsoWhenOtherPodsGoWithIt(t *testing.T) {
+func TestSimultaneousEvictionsAreHandled(t *testing.T) {
 	w := newVCWorld(t, Config{})
 	terminate := func(s *batch.TaskSpec) {
 		s.Policies = []batch.LifecyclePolicy{{Event: batch.PodEvictedEvent, Action: batch.TerminateJobAction}}
@@ -158,7 +158,7 @@ func TestAnEvictionIsActedOnAlsoWhenOtherPodsGoWithIt(t *testing.T) {
 	}
 }
 
-func TestTasksRestartEachWhenBothHaveLostAPod(t *testing.T) {
+func TestEachTaskThatLosesAPodRestarts(t *testing.T) {
 	w := newVCWorld(t, Config{})
 	w.running(vcJob(vcTask("a", 2), vcTask("b", 2), vcPolicy(batch.PodEvictedEvent, batch.RestartTaskAction)))
 	old := map[types.UID]bool{w.mustPod("a", 1).UID: true, w.mustPod("b", 1).UID: true}
@@ -177,7 +177,7 @@ func TestTasksRestartEachWhenBothHaveLostAPod(t *testing.T) {
 	}
 }
 
-func TestAnActionComesInItsTimeAlthoughAnotherTaskRestarts(t *testing.T) {
+func TestDelayedActionFiresWhileAnotherTaskRestarts(t *testing.T) {
 	w := newVCWorld(t, Config{})
 	on := func(action batch.Action, after time.Duration) func(*batch.TaskSpec) {
 		return func(s *batch.TaskSpec) {

@@ -196,10 +196,10 @@ func (c apiClient) Get(ctx context.Context, like metav1.Object) (metav1.Object, 
 	case *networkingv1.NetworkPolicy:
 		return c.kube.NetworkingV1().NetworkPolicies(namespace).Get(ctx, name, metav1.GetOptions{})
 	}
-	return nil, unknownKind(like)
+	return nil, unsupportedType(like)
 }
 
-func unknownKind(o metav1.Object) error { return fmt.Errorf("objects of type %T are not known", o) }
+func unsupportedType(o metav1.Object) error { return fmt.Errorf("objects of type %T are not known", o) }
 
 func (c apiClient) Create(ctx context.Context, o metav1.Object) (err error) {
 	namespace := o.GetNamespace()
@@ -215,7 +215,7 @@ func (c apiClient) Create(ctx context.Context, o metav1.Object) (err error) {
 	case *networkingv1.NetworkPolicy:
 		_, err = c.kube.NetworkingV1().NetworkPolicies(namespace).Create(ctx, o, metav1.CreateOptions{})
 	default:
-		err = unknownKind(o)
+		err = unsupportedType(o)
 	}
 	return err
 }
@@ -231,7 +231,7 @@ func (c apiClient) Update(ctx context.Context, o metav1.Object) error {
 	case *corev1.Secret:
 		plural, data = "secrets", o.Data
 	default:
-		return unknownKind(o)
+		return unsupportedType(o)
 	}
 	request := func(verb string) *rest.Request {
 		return c.kube.CoreV1().RESTClient().Verb(verb).Namespace(o.GetNamespace()).Resource(plural).Name(o.GetName()).
@@ -266,5 +266,5 @@ func (c apiClient) Delete(ctx context.Context, o metav1.Object, uid types.UID) e
 	case *networkingv1.NetworkPolicy:
 		return c.kube.NetworkingV1().NetworkPolicies(namespace).Delete(ctx, name, only)
 	}
-	return unknownKind(o)
+	return unsupportedType(o)
 }

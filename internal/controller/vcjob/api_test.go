@@ -21,7 +21,7 @@ import (
 	"github.com/drover-dev/drover/internal/controller/reconciletest"
 )
 
-// An API server takes a patch that leads to an older version for a conflict, and one whose tests fail for an invalid request.
+// The API server reports a patch with a stale resource version as a conflict, and a failed test operation as invalid.
 func TestNamingClaimsInAJobThatHasChangedIsAConflict(t *testing.T) {
 	claim := &corev1.PersistentVolumeClaimSpec{AccessModes: []corev1.PersistentVolumeAccessMode{corev1.ReadWriteOnce}}
 	seen := &batch.Job{ObjectMeta: metav1.ObjectMeta{Name: "j", ResourceVersion: "7"}, Spec: batch.JobSpec{

@@ -57,8 +57,8 @@ type Controller struct {
 	clock  clock.WithTicker
 	log    *slog.Logger
 	slots  *reconcile.Slots
-	// makeKeys generates the key pair of the ssh plugin.
-	makeKeys func() (plugin.Keys, error)
+	// generateKeys generates the key pair of the ssh plugin.
+	generateKeys func() (plugin.Keys, error)
 
 	jobs       cache.Indexer // by namespace and name
 	pods       cache.Indexer // with informers.PodIndexers
@@ -76,25 +76,25 @@ type Controller struct {
 	runner *reconcile.Runner
 }
 
-// New returns a Controller. It starts nothing; the caller starts the informers of kinds.
-func New(cfg Config, kube kubernetes.Interface, vc *client.Client, kinds *informers.KubeCaches, caches *informers.VolcanoCaches, events reconcile.EventSink, c clock.WithTicker, log *slog.Logger) (*Controller, error) {
+// New returns a Controller. It starts nothing; the caller starts the informers of kubeCaches.
+func New(cfg Config, kube kubernetes.Interface, vc *client.Client, kubeCaches *informers.KubeCaches, caches *informers.VolcanoCaches, events reconcile.EventSink, c clock.WithTicker, log *slog.Logger) (*Controller, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("configuring the Volcano Job controller: %w", err)
 	}
 	registerMetrics()
 	vj := newController(cfg, apiClient{kube, vc}, events, c, log)
-	pods := kinds.Pods()
-	if _, there := pods.GetIndexer().GetIndexers()[informers.PodsOfJob]; !there {
+	pods := kubeCaches.Pods()
+	if _, exists := pods.GetIndexer().GetIndexers()[informers.PodsOfJob]; !exists {
 		if err := pods.AddIndexers(informers.PodIndexers); err != nil {
 			return nil, fmt.Errorf("indexing pods: %w", err)
 		}
 	}
 	var slim informers.CacheTransformer
 	jobs, groups, commands, queues := caches.Jobs, caches.Groups, caches.Commands, caches.Queues
-	priorities := kinds.PriorityClasses()
+	priorities := kubeCaches.PriorityClasses()
 	vj.caches = caches
 	if cfg.Options.Native {
-		natives := kinds.PodGroups()
+		natives := kubeCaches.PodGroups()
 		vj.natives = natives.GetIndexer()
 		vj.synced = append(vj.synced, natives.HasSynced)
 	}
@@ -124,7 +124,7 @@ func newController(cfg Config, api apiServer, events reconcile.EventSink, clk cl
 	cfg.Workers = cmp.Or(cfg.Workers, defaultWorkers)
 	cfg.Options.MaxPerStep = cmp.Or(cfg.Options.MaxPerStep, vcjob.DefaultOptions().MaxPerStep)
 	c := &Controller{
-		cfg: cfg, api: api, events: events, clock: clk, log: log, makeKeys: newSSHKeys,
+		cfg: cfg, api: api, events: events, clock: clk, log: log, generateKeys: newSSHKeys,
 		slots:  reconcile.NewSlots(reconcile.MaxRequests),
 		queue:  reconcile.NewFairQueue("vcjob", cfg.Workers, clk),
 		runner: reconcile.NewRunner(log),

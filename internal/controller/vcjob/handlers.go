@@ -34,7 +34,7 @@ func (c *Controller) jobUpdated(before, after *batch.Job) {
 	c.ttl.Enqueue(after)
 	state := c.states.Get(after.UID)
 	switch {
-	case state != nil && state.isOver(after.ResourceVersion):
+	case state != nil && state.isCleanedUp(after.ResourceVersion):
 		c.states.Delete(after.UID)
 	case state == nil || !state.job.IsOwnWrite(after):
 		c.queue.Add(reconcile.KeyOf(after))
@@ -47,7 +47,7 @@ func (c *Controller) jobDeleted(j *batch.Job) {
 	c.queue.Add(reconcile.KeyOf(j)) // to delete its remaining Commands
 }
 
-// ownerOf returns the key and the UID of the Job that p belongs to; "": p is no pod of such a Job.
+// ownerOf returns the key and UID of the Volcano Job that controls p, or "".
 func ownerOf(p *corev1.Pod) (key string, id types.UID) {
 	ref := metav1.GetControllerOfNoCopy(p)
 	if !vcjob.IsOwner(ref) {

@@ -21,7 +21,7 @@ import (
 	"github.com/drover-dev/drover/internal/testutil/simulate"
 )
 
-func TestNewSSHKeysBelongTogether(t *testing.T) {
+func TestNewSSHKeysMatch(t *testing.T) {
 	keys, err := newSSHKeys()
 	if err != nil {
 		t.Fatal(err)
@@ -65,7 +65,7 @@ func (w *vcWorld) sshSecret() map[string]string {
 	return data
 }
 
-func TestAJobKeepsItsKeysWhileItGoesOn(t *testing.T) {
+func TestActiveJobKeepsItsKeys(t *testing.T) {
 	w := newVCWorld(t, Config{})
 	w.submit(vcJob(vcTask("t", 2), vcPolicy("PodFailed", "RestartTask"), vcPolicy("PodEvicted", "RestartJob"), func(j *batch.Job) {
 		j.Spec.MaxRetry, j.Spec.Plugins = 9, map[string][]string{"ssh": {}}

@@ -155,7 +155,7 @@ func (s *jobSync) addKeys(o, have metav1.Object) error {
 			return nil
 		}
 	}
-	keys, err := s.c.makeKeys()
+	keys, err := s.c.generateKeys()
 	if err != nil {
 		return fmt.Errorf("generating keys for %s: %w", describe(o), err)
 	}

@@ -66,7 +66,7 @@ func (s *jobSync) isFree(name, version string) bool {
 	return err != nil || cmp >= 0
 }
 
-// pods returns the Job's pods as the cache and our own writes have them.
+// pods returns the Job's cached pods, overlaid with the controller's own writes.
 func (s *jobSync) pods(now time.Time) ([]*corev1.Pod, error) {
 	seen := informers.SeenVersion(s.c.pods, s.job.Namespace) // read first, so that a pod that is added in between does not look deleted
 	pods, err := s.c.podsOf(s.job)
@@ -130,7 +130,7 @@ func (s *jobSync) noteGone(pods []*corev1.Pod, now time.Time) {
 	}
 }
 
-// group returns the PodGroup as the cache and our own writes have it; nil: there is none.
+// group returns the cached PodGroup, overlaid with the controller's own writes, or nil.
 func (s *jobSync) group() *scheduling.PodGroup {
 	seen := informers.SeenVersion(s.c.groups, s.job.Namespace)
 	var cached *scheduling.PodGroup

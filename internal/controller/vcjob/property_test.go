@@ -23,9 +23,9 @@ import (
 	"github.com/drover-dev/drover/internal/testutil/simulate"
 )
 
-// TestVolcanoJobsKeepTheirPromisesWhateverHappens lets users, nodes, a scheduler, slow watches, failing requests and crashes do their
-// worst to random Jobs, and then lets the world come to rest. It fails with the seed, which -seed runs again.
-func TestVolcanoJobsKeepTheirPromisesWhateverHappens(t *testing.T) {
+// TestVolcanoJobInvariants subjects random Jobs to user edits, pod transitions, scheduling, watch lag, failed requests
+// and crashes, then lets the cluster converge. A failure prints the seed, which -seed replays.
+func TestVolcanoJobInvariants(t *testing.T) {
 	seeds, first := *reconciletest.SeedsFlag, uint64(1)
 	if *reconciletest.SeedFlag != 0 {
 		first, seeds = *reconciletest.SeedFlag, 1
@@ -33,7 +33,7 @@ func TestVolcanoJobsKeepTheirPromisesWhateverHappens(t *testing.T) {
 	syncs, crashes := 0, 0
 	phases := map[batch.JobPhase]int{}
 	for seed := first; seed < first+seeds; seed++ {
-		s := newVCStorm(t, seed)
+		s := newRandomRun(t, seed)
 		s.run(*reconciletest.StepsFlag)
 		syncs, crashes = syncs+s.w.syncs, crashes+s.w.crashes
 		phases[s.w.phase()]++
@@ -44,8 +44,8 @@ func TestVolcanoJobsKeepTheirPromisesWhateverHappens(t *testing.T) {
 	t.Logf("%d seeds, %d syncs, %d crashes in the middle of a sync, ended in %v", seeds, syncs, crashes, phases)
 }
 
-// vcStorm is one random history.
-type vcStorm struct {
+// randomRun is one random sequence of events.
+type randomRun struct {
 	t        *testing.T
 	w        *vcWorld
 	rng      *rand.Rand
@@ -53,13 +53,13 @@ type vcStorm struct {
 	commands int
 }
 
-func newVCStorm(t *testing.T, seed uint64) *vcStorm {
+func newRandomRun(t *testing.T, seed uint64) *randomRun {
 	t.Helper()
 	rng := rand.New(rand.NewPCG(seed, 77))
 	cfg := Config{}
 	cfg.Options.Own = rng.IntN(3) == 0
 	cfg.Options.Native = cfg.Options.Own && rng.IntN(2) == 0
-	s := &vcStorm{t: t, rng: rng, w: newVCWorld(t, cfg), faults: []float64{0, 0.02, 0.2}[rng.IntN(3)]}
+	s := &randomRun{t: t, rng: rng, w: newVCWorld(t, cfg), faults: []float64{0, 0.02, 0.2}[rng.IntN(3)]}
 	s.w.cluster.Fault = s.fault
 	j := s.randomJob()
 	j.Annotations = map[string]string{vcjob.RespectMinimumKey: strconv.FormatBool(rng.IntN(2) == 0)}
@@ -67,22 +67,22 @@ func newVCStorm(t *testing.T, seed uint64) *vcStorm {
 	return s
 }
 
-func (s *vcStorm) fault(request string) simulate.Fault {
+func (s *randomRun) fault(request string) simulate.Fault {
 	f := simulate.None
 	if s.rng.Float64() < s.faults {
 		f = []simulate.Fault{simulate.Refuse, simulate.Lose, simulate.Unreachable, simulate.CrashBefore, simulate.CrashAfter}[s.rng.IntN(5)]
 	}
-	s.say("  %s fault=%d", request, f)
+	s.trace("  %s fault=%d", request, f)
 	return f
 }
 
-func (s *vcStorm) say(format string, args ...any) {
+func (s *randomRun) trace(format string, args ...any) {
 	if *reconciletest.SeedFlag != 0 {
 		s.t.Logf(format, args...)
 	}
 }
 
-func (s *vcStorm) randomJob() *batch.Job {
+func (s *randomRun) randomJob() *batch.Job {
 	r := s.rng
 	j := vcJob()
 	for i := range 1 + r.IntN(3) {
@@ -114,7 +114,7 @@ func (s *vcStorm) randomJob() *batch.Job {
 	return j
 }
 
-func (s *vcStorm) randomPolicies(most int) []batch.LifecyclePolicy {
+func (s *randomRun) randomPolicies(most int) []batch.LifecyclePolicy {
 	events := []batch.Event{"PodFailed", "PodEvicted", "PodPending", "TaskCompleted", "TaskFailed", "Unknown"}
 	actions := []batch.Action{"RestartJob", "RestartTask", "RestartPod", "RestartPartition", "AbortJob", "TerminateJob", "CompleteJob", "ResumeJob"}
 	s.rng.Shuffle(len(events), func(i, k int) { events[i], events[k] = events[k], events[i] })
@@ -129,7 +129,7 @@ func (s *vcStorm) randomPolicies(most int) []batch.LifecyclePolicy {
 	return list
 }
 
-func (s *vcStorm) run(steps int) {
+func (s *randomRun) run(steps int) {
 	for range steps {
 		s.step()
 		if len(s.w.cluster.Violations()) > 0 {
@@ -137,13 +137,13 @@ func (s *vcStorm) run(steps int) {
 		}
 	}
 	s.faults = 0
-	s.say("-- rest")
+	s.trace("-- rest")
 	s.rest()
 	s.w.checkInvariants()
 	s.checkRest()
 }
 
-func (s *vcStorm) step() {
+func (s *randomRun) step() {
 	w, r := s.w, s.rng
 	pods := w.cluster.Pods()
 	pick := func() *corev1.Pod {
@@ -154,9 +154,9 @@ func (s *vcStorm) step() {
 	}
 	switch n := r.IntN(100); {
 	case n < 20:
-		w.tell(1 + r.IntN(4))
+		w.deliverOthers(1 + r.IntN(4))
 	case n < 40:
-		w.tellPods(1 + r.IntN(4))
+		w.deliverPods(1 + r.IntN(4))
 	case n < 65:
 		w.work(1 + r.IntN(2))
 	case n < 70:
@@ -165,13 +165,13 @@ func (s *vcStorm) step() {
 		w.admit()
 	case n < 83:
 		if p := pick(); p != nil && p.DeletionTimestamp == nil && p.Status.Phase == corev1.PodPending {
-			s.say("start %s", p.Name)
+			s.trace("start %s", p.Name)
 			w.cluster.Start(p, true)
 		}
 	case n < 88:
 		if p := pick(); p != nil && p.Status.Phase == corev1.PodRunning {
 			code := []int32{0, 0, 1, 3}[r.IntN(4)]
-			s.say("finish %s %d", p.Name, code)
+			s.trace("finish %s %d", p.Name, code)
 			w.cluster.Finish(p, code)
 		}
 	case n < 90:
@@ -180,13 +180,13 @@ func (s *vcStorm) step() {
 		}
 	case n < 92:
 		if p := pick(); p != nil {
-			s.say("evict %s", p.Name)
+			s.trace("evict %s", p.Name)
 			w.cluster.EvictPod(p, int64(r.IntN(2)*5))
 		}
 	case n < 95:
 		w.kubelet()
 	case n < 96:
-		s.say("controller restarts")
+		s.trace("controller restarts")
 		w.start()
 	case n < 97:
 		w.cluster.CollectGarbage()
@@ -194,7 +194,7 @@ func (s *vcStorm) step() {
 		if s.commands++; w.job() != nil {
 			actions := []batch.Action{"RestartJob", "RestartTask", "AbortJob", "ResumeJob", "ResumeJob", "TerminateJob", "CompleteJob", "Nonsense"}
 			a := actions[r.IntN(len(actions))]
-			s.say("command %s", a)
+			s.trace("command %s", a)
 			w.command(fmt.Sprintf("c%d", s.commands), a)
 		}
 	case n == 98:
@@ -209,7 +209,7 @@ func (s *vcStorm) step() {
 	}
 }
 
-func (s *vcStorm) scale() {
+func (s *randomRun) scale() {
 	s.w.edit(func(j *batch.Job) {
 		t := &j.Spec.Tasks[s.rng.IntN(len(j.Spec.Tasks))]
 		if t.PartitionPolicy != nil {
@@ -225,8 +225,8 @@ func (s *vcStorm) scale() {
 	})
 }
 
-// rest lets everything that is under way come to its end: watches, the scheduler, nodes, timers. Pods run, and stay so.
-func (s *vcStorm) rest() {
+// rest lets watches, the scheduler, nodes and timers converge. Pods keep running.
+func (s *randomRun) rest() {
 	w := s.w
 	for range 60 {
 		w.cluster.CollectGarbage()
@@ -237,8 +237,8 @@ func (s *vcStorm) rest() {
 	}
 }
 
-// checkRest checks what must hold of a world at rest.
-func (s *vcStorm) checkRest() {
+// checkRest checks the invariants of a converged cluster.
+func (s *randomRun) checkRest() {
 	w := s.w
 	for _, c := range simulate.All[*bus.Command](w.cluster) {
 		s.t.Errorf("Command %s (%s) is left", c.Name, c.Action)
@@ -279,7 +279,7 @@ func (s *vcStorm) checkRest() {
 	}
 	switch phase := st.State.Phase; phase {
 	case batch.Pending, batch.Running:
-		s.checkGoingOn(j, wanted)
+		s.checkActive(j, wanted)
 	case batch.Aborted, batch.Completed, batch.Terminated, batch.Failed:
 		if got.Pending+got.Running+got.Terminating > 0 {
 			s.t.Errorf("the Job is %s and pods are left: %v", phase, w.podNames())
@@ -293,8 +293,8 @@ func (s *vcStorm) checkRest() {
 	s.checkSettled()
 }
 
-// checkGoingOn checks a Job that could go on for ever: all its pods are there, and no policy is left undone.
-func (s *vcStorm) checkGoingOn(j *batch.Job, wanted int32) {
+// checkActive checks that an active Job has all its pods and no pending policy action.
+func (s *randomRun) checkActive(j *batch.Job, wanted int32) {
 	pods := s.w.cluster.Pods()
 	waits := slices.ContainsFunc(j.Spec.Tasks, func(t batch.TaskSpec) bool { return t.DependsOn != nil })
 	if int32(len(pods)) != wanted && !waits {
@@ -307,15 +307,15 @@ func (s *vcStorm) checkGoingOn(j *batch.Job, wanted int32) {
 		}
 		for i := range j.Spec.Policies {
 			policy := &j.Spec.Policies[i]
-			if policy.Event == batch.PodFailedEvent && slices.Contains([]batch.Action{"RestartJob", "RestartTask", "RestartPod", "AbortJob", "TerminateJob", "CompleteJob"}, policy.Action) && !s.taskSpeaks(j, p) {
+			if policy.Event == batch.PodFailedEvent && slices.Contains([]batch.Action{"RestartJob", "RestartTask", "RestartPod", "AbortJob", "TerminateJob", "CompleteJob"}, policy.Action) && !s.hasTaskFailurePolicy(j, p) {
 				s.t.Errorf("pod %s has failed, %s was not carried out", p.Name, policy.Action)
 			}
 		}
 	}
 }
 
-// taskSpeaks reports whether the task of p has a policy of its own about failures.
-func (s *vcStorm) taskSpeaks(j *batch.Job, p *corev1.Pod) bool {
+// hasTaskFailurePolicy reports whether the task of p has its own policy for failures.
+func (s *randomRun) hasTaskFailurePolicy(j *batch.Job, p *corev1.Pod) bool {
 	for i := range j.Spec.Tasks {
 		if t := &j.Spec.Tasks[i]; t.Name == p.Labels[batch.TaskKey] {
 			return slices.ContainsFunc(t.Policies, func(p batch.LifecyclePolicy) bool { return p.Event == batch.PodFailedEvent })
@@ -324,8 +324,8 @@ func (s *vcStorm) taskSpeaks(j *batch.Job, p *corev1.Pod) bool {
 	return false
 }
 
-// checkSettled checks that looking again at a world at rest writes nothing.
-func (s *vcStorm) checkSettled() {
+// checkSettled checks that syncing a converged cluster writes nothing.
+func (s *randomRun) checkSettled() {
 	w := s.w
 	count := func() (n int) {
 		for _, each := range w.cluster.Requests() {
@@ -335,7 +335,7 @@ func (s *vcStorm) checkSettled() {
 	}
 	before := count()
 	w.c.queue.Add("default/j")
-	w.tell(math.MaxInt)
+	w.deliverOthers(math.MaxInt)
 	w.settle()
 	if after := count(); after != before {
 		s.t.Errorf("looking at a Job at rest makes %d requests", after-before)

@@ -31,7 +31,7 @@ func (a *countingAPI) UpdateGroup(ctx context.Context, before, g *scheduling.Pod
 	return a.apiServer.UpdateGroup(ctx, before, g)
 }
 
-func TestAPodGroupAsksForAsMuchMemoryAsItsPodsTogether(t *testing.T) {
+func TestPodGroupRequestsTheTotalMemoryOfItsPods(t *testing.T) {
 	w := newVCWorld(t, Config{})
 	api := &countingAPI{apiServer: w.c.api}
 	w.c.api = api
@@ -50,7 +50,8 @@ func TestAPodGroupAsksForAsMuchMemoryAsItsPodsTogether(t *testing.T) {
 	}
 }
 
-// quotaAPI has a quota of one claim, one Service and one Secret. As in kube-apiserver, the quota is asked before the store.
+// quotaAPI has a quota of one claim, one Service and one Secret. As in kube-apiserver, the quota is checked before
+// storage.
 type quotaAPI struct{ apiServer }
 
 func (a quotaAPI) Create(ctx context.Context, o metav1.Object) error {
@@ -63,7 +64,7 @@ func (a quotaAPI) Create(ctx context.Context, o metav1.Object) error {
 	return a.apiServer.Create(ctx, o)
 }
 
-func TestAJobIsNotRefusedForTheQuotaThatItsOwnObjectsHaveUsedUp(t *testing.T) {
+func TestJobIsNotRejectedForQuotaUsedByItsOwnObjects(t *testing.T) {
 	for name, change := range map[string]func(j *batch.Job){
 		"claim": func(j *batch.Job) {
 			j.Spec.Volumes = []batch.VolumeSpec{{MountPath: "/data", VolumeClaim: &corev1.PersistentVolumeClaimSpec{
@@ -79,7 +80,7 @@ func TestAJobIsNotRefusedForTheQuotaThatItsOwnObjectsHaveUsedUp(t *testing.T) {
 			w.c.api = quotaAPI{w.c.api}
 			w.submit(vcJob(vcTask("t", 1), change))
 			w.pass(time.Minute)
-			w.admit() // the scheduler lets it in a minute later
+			w.admit() // the scheduler admits it a minute later
 			w.pass(10 * time.Minute)
 			if w.pod("t", 0) == nil {
 				t.Errorf("no pod after ten minutes: %s", vcStatusLine(w.job()))
@@ -88,7 +89,7 @@ func TestAJobIsNotRefusedForTheQuotaThatItsOwnObjectsHaveUsedUp(t *testing.T) {
 	}
 }
 
-func TestATaskStartsWhenTheContainersOfTheOneBeforeAreReady(t *testing.T) {
+func TestTaskStartsWhenItsDependencyHasReadyContainers(t *testing.T) {
 	w := newVCWorld(t, Config{})
 	w.submit(vcJob(vcTask("a", 1), vcTask("b", 1, func(s *batch.TaskSpec) { s.DependsOn = &batch.DependsOn{Name: []string{"a"}} })))
 	w.settle()
@@ -113,7 +114,7 @@ func TestAJobThatVolcanoHasStartedQueuesAgainAfterARestart(t *testing.T) {
 	w.startAll()
 	w.pass(time.Second)
 	g := simulate.All[*scheduling.PodGroup](w.cluster)[0]
-	simulate.Modify(w.cluster, g, func(g *scheduling.PodGroup) { delete(g.Annotations, "drover.dev/job-version") }) // as Volcano has made it
+	simulate.Modify(w.cluster, g, func(g *scheduling.PodGroup) { delete(g.Annotations, "drover.dev/job-version") }) // as Volcano created it
 	w.start()
 	w.pass(time.Second)
 	w.cluster.Finish(w.mustPod("a", 0), 1)
@@ -123,7 +124,7 @@ func TestAJobThatVolcanoHasStartedQueuesAgainAfterARestart(t *testing.T) {
 	}
 }
 
-func TestAJobThatAsksForMoreThanCanBeCountedIsLookedAtAFewTimes(t *testing.T) {
+func TestOverflowingRequestsCauseNoSyncLoop(t *testing.T) {
 	w := newVCWorld(t, Config{})
 	w.c.api = jsonAPI{w.c.api}
 	w.submit(vcJob(vcTask("t", 4, func(s *batch.TaskSpec) {

@@ -27,7 +27,7 @@ type jobState struct {
 	native reconcile.Overlay[*schedulingv1beta1.PodGroup]
 
 	mu           sync.Mutex
-	over         string             // resource version at which the Job was finished and cleaned up, or ""
+	cleanedUp    string             // resource version at which the Job was finished and cleaned up, or ""
 	unknownSince time.Time          // when the PodGroup was seen to become Unknown
 	expect       map[types.UID]bool // created pods whose add event is outstanding
 	lastSync     time.Time
@@ -100,17 +100,17 @@ func (s *jobState) noteGonePod(p *corev1.Pod, now time.Time) {
 	}
 }
 
-// isOver reports whether that version of the Job is finished and cleaned up.
-func (s *jobState) isOver(version string) bool {
+// isCleanedUp reports whether that version of the Job is finished and cleaned up.
+func (s *jobState) isCleanedUp(version string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.over == version
+	return s.cleanedUp == version
 }
 
-func (s *jobState) setOver(version string) {
+func (s *jobState) setCleanedUp(version string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.over = version
+	s.cleanedUp = version
 }
 
 func (s *jobState) expected(id types.UID) bool {

@@ -51,7 +51,7 @@ func vcDelayed(event batch.Event, action batch.Action, d time.Duration) func(*ba
 	}
 }
 
-func TestVCStoryOrdinaryLife(t *testing.T) {
+func TestVCStoryLifecycle(t *testing.T) {
 	w := newVCWorld(t, Config{})
 	w.turn("a Job of two pods with the plugins env and svc is submitted", func() {
 		w.submit(vcJob(vcTask("t", 2), func(j *batch.Job) { j.Spec.Plugins = map[string][]string{"env": {}, "svc": {}} }))
@@ -190,7 +190,7 @@ func TestVCStoryDependencies(t *testing.T) {
 	w.end()
 }
 
-func TestAJobThatGotPastAdmissionWithTooManyPodsIsToldOfAndLeftAlone(t *testing.T) {
+func TestOversizedJobIsReportedAndSkipped(t *testing.T) {
 	w := newVCWorld(t, Config{})
 	j := vcJob(vcTask("t", math.MaxInt32), func(j *batch.Job) { j.Spec.Plugins = map[string][]string{"svc": {}} })
 	j.Namespace, j.Name = "default", "j"
@@ -204,7 +204,7 @@ func TestAJobThatGotPastAdmissionWithTooManyPodsIsToldOfAndLeftAlone(t *testing.
 	}
 }
 
-func TestWhatSomebodyDeletesOfARunningJobIsMadeAgainBeforeItsNextPod(t *testing.T) {
+func TestDeletedObjectsAreRecreatedBeforeTheNextPod(t *testing.T) {
 	w := newVCWorld(t, Config{})
 	w.submit(vcJob(vcTask("t", 2), func(j *batch.Job) { j.Spec.Plugins = map[string][]string{"svc": {}} }))
 	w.settle()
@@ -228,10 +228,8 @@ func TestWhatSomebodyDeletesOfARunningJobIsMadeAgainBeforeItsNextPod(t *testing.
 	w.checkInvariants()
 }
 
-// TestAJobOfTenThousandPodsCostsLittleMoreThanTheirCreation counts requests from the submission of a Job to its end.
-// A watch that was cut begins anew with what is there. That pods are gone is told after the cache has lost them, and by their last known
-// state.
-func TestARestartIsNotTakenForAnEvictionWhenTheWatchWasCutMeanwhile(t *testing.T) {
+// After a relist, delete events arrive after the cache has dropped the pods, and carry their last known state.
+func TestRestartIsNotTreatedAsEvictionAfterRelist(t *testing.T) {
 	w := newVCWorld(t, Config{})
 	w.submit(vcJob(vcTask("t", 2), vcPolicy("PodFailed", "RestartTask"), vcPolicy("PodEvicted", "AbortJob")))
 	w.settle()
@@ -240,8 +238,8 @@ func TestARestartIsNotTakenForAnEvictionWhenTheWatchWasCutMeanwhile(t *testing.T
 	w.startAll()
 	w.settle()
 	w.cluster.Finish(w.mustPod("t", 0), 1)
-	w.tellPods(math.MaxInt)
-	w.work(10) // marks both pods and has them deleted
+	w.deliverPods(math.MaxInt)
+	w.work(10) // marks and deletes both pods
 	w.kubelet()
 	if pods := w.podNames(); len(pods) > 0 {
 		t.Fatalf("there are still the pods %v", pods)
@@ -253,7 +251,7 @@ func TestARestartIsNotTakenForAnEvictionWhenTheWatchWasCutMeanwhile(t *testing.T
 	}
 	w.c.pods.Bookmark(fmt.Sprint(w.seenPods))
 	w.c.queue.Add("default/j")
-	w.tell(math.MaxInt)
+	w.deliverOthers(math.MaxInt)
 	w.work(10)
 	for _, o := range gone {
 		w.c.podDeleted(o.(*corev1.Pod))

@@ -43,7 +43,7 @@ func (c *Controller) syncJob(ctx context.Context, key string) error {
 			c.states.Delete(cached.UID)
 		}
 	}()
-	state.setOver("")
+	state.setCleanedUp("")
 	s := &jobSync{c: c, key: key, state: state, job: state.job.Newest(cached)}
 	if isNew {
 		pods, err := c.podsOf(cached)
@@ -154,7 +154,7 @@ func (s *jobSync) run(ctx context.Context) error {
 
 // close drops the state of a finished Job once the cache shows it as finished.
 func (s *jobSync) close() {
-	s.state.setOver(s.job.ResourceVersion) // first, so that jobUpdated drops the state if the cache is still behind
+	s.state.setCleanedUp(s.job.ResourceVersion) // first, so that jobUpdated drops the state if the cache is still behind
 	if cached, err := s.c.cachedJob(s.key); err != nil || cached == nil || cached.UID != s.job.UID || vcjob.IsFinal(cached.Status.State.Phase) {
 		s.c.states.Delete(s.job.UID)
 	}

@@ -37,7 +37,7 @@ import (
 	"github.com/drover-dev/drover/internal/testutil/simulate"
 )
 
-// vcWorld is a simulated cluster with a controller of Volcano's Jobs on it that a test moves by hand.
+// vcWorld is a simulated cluster with a Volcano Job controller that the test drives step by step.
 type vcWorld struct {
 	t       *testing.T
 	cluster *simulate.Volcano
@@ -46,14 +46,14 @@ type vcWorld struct {
 
 	c          *Controller
 	queues     map[string]*reconciletest.ManualQueue
-	seen       int64 // messages of other kinds than pods
+	seen       int64 // watch events of resources other than pods
 	seenPods   int64
 	events     []string
 	syncs      int
 	crashes    int
-	keys       int // pairs that were made
+	keys       int // generated key pairs
 	lastErrors []error
-	told       strings.Builder
+	recorded   strings.Builder
 	version    int64
 	shown      int
 }
@@ -66,11 +66,11 @@ func newVCWorld(t *testing.T, cfg Config) *vcWorld {
 	return w
 }
 
-// start begins a controller that knows nothing yet, as after a restart of its process, and lets it list the cluster.
+// start starts a controller without state, as after a restart, and fills its caches.
 func (w *vcWorld) start() {
 	w.c = newController(w.cfg, simulatedVCAPI{w.cluster}, w, w.clock, slog.New(slog.DiscardHandler))
 	w.c.slots = reconcile.NewSlots(1)
-	w.c.makeKeys = func() (plugin.Keys, error) {
+	w.c.generateKeys = func() (plugin.Keys, error) {
 		w.keys++
 		return plugin.Keys{Private: fmt.Appendf(nil, "private %d", w.keys), Public: fmt.Appendf(nil, "public %d", w.keys)}, nil
 	}
@@ -104,8 +104,8 @@ func (w *vcWorld) Event(o runtime.Object, eventType, reason, message string) {
 	w.events = append(w.events, fmt.Sprintf("%s %s %s: %s", o.(*batch.Job).Name, eventType, reason, message))
 }
 
-// tell delivers up to n messages of the watch of other kinds than pods, tellPods of that of pods.
-func (w *vcWorld) tell(n int) {
+// deliverOthers delivers up to n watch events of resources other than pods; see deliverPods.
+func (w *vcWorld) deliverOthers(n int) {
 	for _, m := range w.cluster.Messages(w.seen) {
 		if n--; n < 0 {
 			return
@@ -159,7 +159,7 @@ func (w *vcWorld) message(m simulate.Message) {
 	}
 }
 
-func (w *vcWorld) tellPods(n int) {
+func (w *vcWorld) deliverPods(n int) {
 	for _, ch := range w.cluster.Changes(w.seenPods) {
 		if n--; n < 0 {
 			return
@@ -175,7 +175,7 @@ func (w *vcWorld) podMessage(ch simulate.Change) {
 	deliver(w, w.c.pods, o.(*corev1.Pod), ch.Version, ch.Deleted, w.c.podAdded, w.c.podUpdated, w.c.podDeleted)
 }
 
-// work handles up to n due keys. A crash of the controller's process ends it, and a new one takes over.
+// work syncs up to n due keys. If the controller crashes, a new one takes over.
 func (w *vcWorld) work(n int) (worked bool) {
 	for range n {
 		name := "job"
@@ -212,12 +212,12 @@ func (w *vcWorld) handle(name, key string) {
 	}
 }
 
-// settle lets the watches tell everything and works off what is due, until nothing is left to do now.
+// settle delivers all watch events and syncs due keys until the controller is idle.
 func (w *vcWorld) settle() {
 	w.t.Helper()
 	for range 10_000 {
-		w.tell(math.MaxInt)
-		w.tellPods(math.MaxInt)
+		w.deliverOthers(math.MaxInt)
+		w.deliverPods(math.MaxInt)
 		if !w.work(1) {
 			return
 		}
@@ -225,7 +225,7 @@ func (w *vcWorld) settle() {
 	w.t.Fatalf("the controller does not come to rest; last errors: %v", w.lastErrors[max(0, len(w.lastErrors)-3):])
 }
 
-// pass moves the clock, and works off what becomes due on the way.
+// pass advances the clock and syncs keys as they become due.
 func (w *vcWorld) pass(d time.Duration) {
 	w.t.Helper()
 	end := w.clock.Now().Add(d)
@@ -329,7 +329,8 @@ func (w *vcWorld) command(name string, action batch.Action) {
 	})
 }
 
-// admit plays the scheduler: every waiting PodGroup gets room, and where package gang tells of the PodGroups, it is told how they fare.
+// admit simulates the scheduler: it admits every pending PodGroup, and updates the statuses that package gang would
+// write.
 func (w *vcWorld) admit() {
 	for _, g := range simulate.All[*scheduling.PodGroup](w.cluster) {
 		if w.cfg.Options.Own {
@@ -362,7 +363,7 @@ func (w *vcWorld) tellOfGroup(g *scheduling.PodGroup) {
 	}
 }
 
-// startAll has every waiting pod run.
+// startAll starts every pending pod.
 func (w *vcWorld) startAll() {
 	for _, p := range w.cluster.Pods() {
 		if p.Status.Phase == corev1.PodPending && p.DeletionTimestamp == nil {
@@ -372,14 +373,14 @@ func (w *vcWorld) startAll() {
 	}
 }
 
-// ready says whether the one container of a pod is ready.
+// ready sets the readiness of a pod's only container.
 func (w *vcWorld) ready(p *corev1.Pod, ready bool) {
 	w.cluster.EditPod(p, func(p *corev1.Pod) {
 		p.Status.ContainerStatuses = []corev1.ContainerStatus{{Name: "main", Ready: ready}}
 	})
 }
 
-// kubelet ends the pods that are asked to go.
+// kubelet finishes terminating pods.
 func (w *vcWorld) kubelet() {
 	for _, p := range w.cluster.Pods() {
 		if p.DeletionTimestamp != nil {
@@ -400,24 +401,24 @@ func (w *vcWorld) checkInvariants() {
 	}
 }
 
-// turn says what happens, lets it happen and the controller react, and tells what has changed.
+// turn performs one action, lets the controller react, and records the changes.
 func (w *vcWorld) turn(what string, happen func()) {
 	w.t.Helper()
-	fmt.Fprintf(&w.told, "%s\n", what)
+	fmt.Fprintf(&w.recorded, "%s\n", what)
 	happen()
 	w.settle()
-	w.tellStory()
+	w.recordChanges()
 }
 
 // after lets time pass.
 func (w *vcWorld) after(d time.Duration) {
-	fmt.Fprintf(&w.told, "%v pass\n", d)
+	fmt.Fprintf(&w.recorded, "%v pass\n", d)
 	w.pass(d)
-	w.tellStory()
+	w.recordChanges()
 }
 
-// tellStory tells what has changed since it was last called, in the order in which it did.
-func (w *vcWorld) tellStory() {
+// recordChanges records the changes since its last call, in order.
+func (w *vcWorld) recordChanges() {
 	type line struct {
 		version int64
 		text    string
@@ -473,11 +474,11 @@ func (w *vcWorld) tellStory() {
 	}
 	slices.SortStableFunc(lines, func(a, b line) int { return int(a.version - b.version) })
 	for _, l := range lines {
-		fmt.Fprintf(&w.told, "    %s\n", l.text)
+		fmt.Fprintf(&w.recorded, "    %s\n", l.text)
 	}
 	w.version = w.cluster.Version()
 	for _, e := range w.events[w.shown:] {
-		fmt.Fprintf(&w.told, "    event on %s\n", e)
+		fmt.Fprintf(&w.recorded, "    event on %s\n", e)
 	}
 	w.shown = len(w.events)
 }
@@ -533,17 +534,17 @@ func (w *vcWorld) end() {
 	path := filepath.Join("testdata", "VCJob"+strings.ReplaceAll(strings.TrimPrefix(w.t.Name(), "TestVCStory"), "/", "")+".golden")
 	if *reconciletest.Update {
 		reconciletest.Must(w.t, os.MkdirAll("testdata", 0o755))
-		reconciletest.Must(w.t, os.WriteFile(path, []byte(w.told.String()), 0o644))
+		reconciletest.Must(w.t, os.WriteFile(path, []byte(w.recorded.String()), 0o644))
 		return
 	}
 	want, err := os.ReadFile(path)
 	reconciletest.Must(w.t, err)
-	if diff := cmp.Diff(string(want), w.told.String()); diff != "" {
-		w.t.Errorf("story (-%s +told), rewrite with -update:\n%s", path, diff)
+	if diff := cmp.Diff(string(want), w.recorded.String()); diff != "" {
+		w.t.Errorf("story (-%s +recorded), rewrite with -update:\n%s", path, diff)
 	}
 }
 
-// simulatedVCAPI is a apiServer on a simulated cluster.
+// simulatedVCAPI implements apiServer on a simulated cluster.
 type simulatedVCAPI struct{ v *simulate.Volcano }
 
 func (a simulatedVCAPI) Job(_ context.Context, namespace, name string) (*batch.Job, error) {

@@ -37,7 +37,7 @@ func New(rc *rest.Config) (*Client, error) {
 	scheme := volcano.NewScheme()
 	httpClient, err := rest.HTTPClientFor(rc)
 	if err != nil {
-		return nil, fmt.Errorf("connecting for Volcano's kinds: %w", err)
+		return nil, fmt.Errorf("creating the Volcano client: %w", err)
 	}
 	c := &Client{parameters: runtime.NewParameterCodec(scheme)}
 	codecs := serializer.NewCodecFactory(scheme).WithoutConversion()
@@ -51,7 +51,7 @@ func New(rc *rest.Config) (*Client, error) {
 		each.GroupVersion, each.APIPath, each.NegotiatedSerializer = &g.version, "/apis", codecs
 		each.ContentType, each.AcceptContentTypes = runtime.ContentTypeJSON, runtime.ContentTypeJSON
 		if *g.client, err = rest.RESTClientForConfigAndClient(each, httpClient); err != nil {
-			return nil, fmt.Errorf("connecting for the group %s: %w", g.version.Group, err)
+			return nil, fmt.Errorf("creating the client for API group %s: %w", g.version.Group, err)
 		}
 	}
 	return c, nil

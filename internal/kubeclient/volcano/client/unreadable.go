@@ -70,7 +70,7 @@ func (k *Kind[T, L]) leaveOut(ctx context.Context, raw []byte, why error) (objec
 	if err := utiljson.Unmarshal(raw, &o); err != nil || o.Name == "" {
 		return object, false
 	}
-	klog.FromContext(ctx).Error(why, "An object cannot be read and is left out", "resource", k.resource, "namespace", o.Namespace, "name", o.Name)
+	klog.FromContext(ctx).Error(why, "Skipping an object that cannot be decoded", "resource", k.resource, "namespace", o.Namespace, "name", o.Name)
 	object = k.empty()
 	object.SetNamespace(o.Namespace)
 	object.SetName(o.Name)

@@ -105,13 +105,13 @@ func (d *eventDecoder) Decode() (watch.EventType, runtime.Object, error) {
 	case watch.Error:
 		object = &metav1.Status{}
 	default:
-		return "", nil, fmt.Errorf("an event of the unknown type %q", event.Type)
+		return "", nil, fmt.Errorf("unknown watch event type %q", event.Type)
 	}
 	raw := withoutManagedFields(event.Object)
 	if err := utiljson.Unmarshal(raw, object); err != nil {
 		left, ok := d.leaveOut(raw, err)
 		if !ok {
-			return "", nil, fmt.Errorf("reading the object of an event: %w", err)
+			return "", nil, fmt.Errorf("decoding the object of a watch event: %w", err)
 		}
 		event.Type, object = watch.Deleted, left
 	}

@@ -50,9 +50,9 @@ type builder struct {
 
 func (b *builder) controlPlane(_ context.Context, env *standalone.Env) (standalone.ControlPlane, error) {
 	keys := env.Dir.PKI()
-	var coming <-chan struct{}
+	var crdsServed <-chan struct{}
 	if (config.Controllers{Enabled: env.Controllers}).Runs("vcjob") {
-		coming = b.volcano
+		crdsServed = b.volcano
 	}
 	var err error
 	b.plane, err = controlplane.New(controlplane.Config{
@@ -65,7 +65,7 @@ func (b *builder) controlPlane(_ context.Context, env *standalone.Env) (standalo
 			KubeletClient: pki.KubeletClient.CertPath(keys), KubeletClientKey: pki.KubeletClient.KeyPath(keys),
 			ServiceAccount: pki.ServiceAccountPath(keys),
 		},
-		Coming: coming, ComingGroups: []string{batch.GroupVersion.Group, bus.GroupVersion.Group, scheduling.GroupVersion.Group, flow.GroupVersion.Group},
+		CRDsServed: crdsServed, CRDGroups: []string{batch.GroupVersion.Group, bus.GroupVersion.Group, scheduling.GroupVersion.Group, flow.GroupVersion.Group},
 		FeatureGates: env.FeatureGates,
 		Log:          env.Log, Verbosity: env.Verbosity, Step: env.Step, Exiting: env.Fatal,
 	})
@@ -118,7 +118,7 @@ func (b *builder) webhooks(ctx context.Context, env *standalone.Env) (standalone
 	if b.served == nil { // whoever brings the controller of Volcano's Jobs brings the webhooks as well
 		return nothing{}, nil
 	}
-	cfg := config.Admission{Listen: net.JoinHostPort(env.BindIP.String(), "0"), KindsComing: true}
+	cfg := config.Admission{Listen: net.JoinHostPort(env.BindIP.String(), "0"), CRDsPending: true}
 	if (config.Controllers{Enabled: env.Controllers}).Runs("podgroup") {
 		cfg.Gang = gangBackend(env)
 	}

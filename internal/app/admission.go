@@ -46,7 +46,7 @@ func NewAdmission(cfg config.Admission, rc *rest.Config, log *slog.Logger) (*Adm
 	if err != nil {
 		return nil, err
 	}
-	a.volcanoPart = volcanoPart{kube: kube, vc: vc, part: webhooks{a}, kinds: kindsServed, namespaces: cfg.Namespaces, coming: cfg.KindsComing, log: log, ready: make(chan struct{}), served: make(chan struct{})}
+	a.volcanoPart = volcanoPart{kube: kube, vc: vc, part: webhooks{a}, kinds: kindsServed, namespaces: cfg.Namespaces, crdsPending: cfg.CRDsPending, log: log, ready: make(chan struct{}), served: make(chan struct{})}
 	return a, nil
 }
 

@@ -93,7 +93,7 @@ func (m *Manager) Run(ctx context.Context, rc *rest.Config, log *slog.Logger) er
 // complete copies the settings that controllers and webhooks share.
 func (m *Manager) complete() {
 	m.Admission.Namespaces, m.OptIn.Namespaces = m.Controllers.Namespaces, m.Controllers.Namespaces
-	m.Admission.KindsComing, m.Admission.SchedulerName = m.Controllers.InstallKinds, m.Controllers.SchedulerName
+	m.Admission.CRDsPending, m.Admission.SchedulerName = m.Controllers.InstallKinds, m.Controllers.SchedulerName
 	m.OptIn.ExternalCertificate, m.OptIn.ShutdownDelay = m.Admission.ExternalCertificate, m.Admission.ShutdownDelay
 	if m.Controllers.Runs("podgroup") {
 		m.Admission.Gang = m.Controllers.Gang

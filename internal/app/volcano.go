@@ -55,7 +55,7 @@ func (c *Controllers) newVolcano(cfg config.Controllers, kube kubernetes.Interfa
 			return err
 		}
 		c.add(name, &volcanoPart{
-			kube: kube, vc: vc, part: p, kinds: kinds, namespaces: cfg.Namespaces, install: installs, coming: cfg.InstallKinds, native: native, queues: installs || name == "gang",
+			kube: kube, vc: vc, part: p, kinds: kinds, namespaces: cfg.Namespaces, install: installs, crdsPending: cfg.InstallKinds, native: native, queues: installs || name == "gang",
 			log: c.log.With("controller", name), ready: make(chan struct{}), served: make(chan struct{}),
 		})
 		installs = false
@@ -126,19 +126,19 @@ func retryTransient(ctx context.Context, log *slog.Logger, do func() error) erro
 
 // volcanoPart runs a component once the Volcano CRDs are served, and optionally installs them.
 type volcanoPart struct {
-	kube       kubernetes.Interface
-	vc         *client.Client
-	part       part
-	kinds      kindsCheck // checks the CRDs that it needs
-	namespaces []string   // empty means all
-	install    bool       // installs the CRDs
-	coming     bool       // another component of this process installs them
-	native     bool       // it needs PodGroups of Kubernetes as well
-	queues     bool       // creates the queues root and default
-	log        *slog.Logger
-	ready      chan struct{}
-	served     chan struct{}
-	once       sync.Once
+	kube        kubernetes.Interface
+	vc          *client.Client
+	part        part
+	kinds       kindsCheck // checks the CRDs that it needs
+	namespaces  []string   // empty means all
+	install     bool       // installs the CRDs
+	crdsPending bool       // another component of this process installs them
+	native      bool       // it needs PodGroups of Kubernetes as well
+	queues      bool       // creates the queues root and default
+	log         *slog.Logger
+	ready       chan struct{}
+	served      chan struct{}
+	once        sync.Once
 }
 
 // Ready is closed once the component runs or is waiting for missing CRDs, which must not block other controllers.
@@ -160,7 +160,7 @@ func (v *volcanoPart) Run(ctx context.Context) error {
 			return errNoNativeGangs
 		}
 	}
-	if (v.install || v.coming) && v.checkCRDs(ctx) != nil {
+	if (v.install || v.crdsPending) && v.checkCRDs(ctx) != nil {
 		v.setReady() // a new standalone cluster accepts Jobs before the CRDs are established
 	}
 	if v.install {
@@ -217,11 +217,11 @@ func (v *volcanoPart) awaitCRDs(ctx context.Context) bool {
 		}
 		pause := kindsPause
 		switch {
-		case apierrors.IsTooManyRequests(err) && (v.install || v.coming):
+		case apierrors.IsTooManyRequests(err) && (v.install || v.crdsPending):
 			pause = cachePause
 		case isTransientError(err):
 			pause = transientRetryDelay
-		case !v.install && !v.coming:
+		case !v.install && !v.crdsPending:
 			pause = kindsPeriod
 			v.setReady()
 			if !logged {

@@ -39,8 +39,8 @@ type Admission struct {
 	SchedulerName string
 	// Gang is the gang backend for plain pods; "" if the podgroup controller is disabled.
 	Gang Gang
-	// KindsComing means that this process installs the Volcano CRDs, so the webhooks can expect them shortly.
-	KindsComing bool
+	// CRDsPending means that this process installs the Volcano CRDs, so the webhooks can expect them shortly.
+	CRDsPending bool
 }
 
 // Validate reports every invalid setting by its flag name, which starts with prefix, such as "--webhook".

@@ -145,8 +145,8 @@ func newAPIServer(ctx context.Context, c *Config, store *localStore, fail func(e
 	}
 	store.serve(config)
 	config.KubeAPIs.RepairServicesInterval = time.Hour // two lists each; there is one writer, so little can need repair
-	if c.Coming != nil {
-		newComingKinds(c.Coming, c.ComingGroups).before(&config.Aggregator.GenericConfig.Config)
+	if c.CRDsServed != nil {
+		newPendingCRDs(c.CRDsServed, c.CRDGroups).before(&config.Aggregator.GenericConfig.Config)
 	}
 	ending := newEnding()
 	ending.before(&config.Aggregator.GenericConfig.Config)

@@ -15,18 +15,18 @@ import (
 )
 
 const (
-	// comingLimit is how long a client may have to wait for kinds that are coming. After that it gets the answer that there is.
-	comingLimit = 20 * time.Second
-	// schemaList is the path that lists the groups of which there are schemas. schemaPoll is how often that list is looked at while
-	// groups are missing: the API server gathers schemas when it has time for it, up to a second after it serves the kinds. schemaLimit is
-	// how long others wait for somebody to read the list.
+	// pendingCRDTimeout limits how long a request waits for the CRDs. After that it is served without them.
+	pendingCRDTimeout = 20 * time.Second
+	// schemaList is the path that lists the groups with schemas. schemaPoll is how often it is polled while groups are
+	// missing: the API server aggregates schemas up to a second after it serves a CRD. schemaLimit is how long other
+	// requests wait for the list to be read.
 	schemaList  = "/openapi/v3"
 	schemaPoll  = 20 * time.Millisecond
 	schemaLimit = 2 * time.Second
 )
 
-// comingKinds are kinds that other parts of this process define when the API server has started.
-type comingKinds struct {
+// pendingCRDs are the CRDs that other components of this process install after the API server has started.
+type pendingCRDs struct {
 	served <-chan struct{} // closed once they are served
 	groups []string
 
@@ -34,18 +34,18 @@ type comingKinds struct {
 	readOnce sync.Once
 }
 
-func newComingKinds(served <-chan struct{}, groups []string) *comingKinds {
-	return &comingKinds{served: served, groups: groups, read: make(chan struct{})}
+func newPendingCRDs(served <-chan struct{}, groups []string) *pendingCRDs {
+	return &pendingCRDs{served: served, groups: groups, read: make(chan struct{})}
 }
 
-// await keeps clients that have a certificate of their own from seeing a plane without the kinds that are coming: their questions for
-// what there is, and for those kinds, are answered once served is closed. Everything else, such as a Job, goes through at once. The
-// parts of this process, which make those kinds, have no certificate.
+// await delays discovery requests and requests for the pending CRDs until served is closed. Other requests, such as for
+// a Job, pass at once. It applies only to clients with a certificate, which excludes the in-process components that
+// install the CRDs.
 //
-// The list of schemas waits for everybody, until the groups are in it. The API server itself reads it for its mutating policies, and
-// then not for another five seconds, in which it would refuse the objects of groups that it has not found. So clients with such objects
-// let it read first.
-func (k *comingKinds) await(next http.Handler) http.Handler {
+// A request for the schema list, from any client, waits until the list has the groups. The API server reads it for its
+// mutating policies only every five seconds, and rejects objects of missing groups in between. Requests for such
+// objects therefore wait for that read.
+func (k *pendingCRDs) await(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		path := strings.TrimSuffix(req.URL.Path, "/")
 		known := req.TLS != nil && len(req.TLS.PeerCertificates) > 0
@@ -53,7 +53,7 @@ func (k *comingKinds) await(next http.Handler) http.Handler {
 			next.ServeHTTP(w, req)
 			return
 		}
-		ctx, cancel := context.WithTimeout(req.Context(), comingLimit)
+		ctx, cancel := context.WithTimeout(req.Context(), pendingCRDTimeout)
 		defer cancel()
 		select {
 		case <-k.served:
@@ -89,19 +89,19 @@ func (w retryUnavailable) WriteHeader(code int) {
 	w.ResponseWriter.WriteHeader(code)
 }
 
-func (k *comingKinds) wasRead() { k.readOnce.Do(func() { close(k.read) }) }
+func (k *pendingCRDs) wasRead() { k.readOnce.Do(func() { close(k.read) }) }
 
-// awaitSchemas returns once the answer to req, which asks for the list of schemas, names all groups, when it is no list, or when ctx ends.
-func (k *comingKinds) awaitSchemas(ctx context.Context, next http.Handler, req *http.Request) {
-	ask := req.Clone(ctx)
+// awaitSchemas polls the schema list with req until it names all groups, the request fails, or ctx is canceled.
+func (k *pendingCRDs) awaitSchemas(ctx context.Context, next http.Handler, req *http.Request) {
+	poll := req.Clone(ctx)
 	for _, name := range []string{"Accept-Encoding", "If-None-Match"} {
-		ask.Header.Del(name)
+		poll.Header.Del(name)
 	}
 	for ctx.Err() == nil {
-		answer := answer{header: http.Header{}}
-		next.ServeHTTP(&answer, ask.Clone(ctx))
-		missing := func(group string) bool { return !bytes.Contains(answer.body.Bytes(), []byte(`"apis/`+group+`/`)) }
-		if answer.failed || !slices.ContainsFunc(k.groups, missing) {
+		response := responseRecorder{header: http.Header{}}
+		next.ServeHTTP(&response, poll.Clone(ctx))
+		missing := func(group string) bool { return !bytes.Contains(response.body.Bytes(), []byte(`"apis/`+group+`/`)) }
+		if response.failed || !slices.ContainsFunc(k.groups, missing) {
 			return
 		}
 		select {
@@ -111,23 +111,23 @@ func (k *comingKinds) awaitSchemas(ctx context.Context, next http.Handler, req *
 	}
 }
 
-// answer takes what a handler says.
-type answer struct {
+// responseRecorder records a handler's response.
+type responseRecorder struct {
 	header http.Header
 	failed bool
 	body   bytes.Buffer
 }
 
-func (a *answer) Header() http.Header                { return a.header }
-func (a *answer) WriteHeader(code int)               { a.failed = code != http.StatusOK }
-func (a *answer) Write(data []byte) (n int, _ error) { return a.body.Write(data) }
+func (a *responseRecorder) Header() http.Header                { return a.header }
+func (a *responseRecorder) WriteHeader(code int)               { a.failed = code != http.StatusOK }
+func (a *responseRecorder) Write(data []byte) (n int, _ error) { return a.body.Write(data) }
 
-// dependsOn reports whether the answer to a request for path would be another one without the groups.
+// dependsOn reports whether the response for path depends on the groups.
 func dependsOn(path string, groups []string) bool {
 	return path == "/api" || path == "/apis" || path == "/openapi" || strings.HasPrefix(path, "/openapi/") || slices.Contains(groups, groupOf(path))
 }
 
-// groupOf returns the API group that path belongs to; "" for the oldest group, and for what belongs to none.
+// groupOf returns the API group of path, or "" for the core group and non-resource paths.
 func groupOf(path string) string {
 	rest, ok := strings.CutPrefix(path, "/apis/")
 	if !ok {
@@ -137,8 +137,8 @@ func groupOf(path string) string {
 	return group
 }
 
-// before puts await before everything else that the API server does with a request.
-func (k *comingKinds) before(config *genericapiserver.Config) {
+// before installs await at the front of the API server's handler chain.
+func (k *pendingCRDs) before(config *genericapiserver.Config) {
 	build := config.BuildHandlerChainFunc
 	config.BuildHandlerChainFunc = func(api http.Handler, c *genericapiserver.Config) http.Handler {
 		return k.await(build(api, c))

@@ -30,7 +30,7 @@ func TestNobodySeesAPlaneWithoutItsKinds(t *testing.T) {
 		"so do descriptions":                    {"/openapi/v3/apis/batch/v1", person, true},
 		"the list of schemas waits":             {"/openapi/v3", person, true},
 		"so it does for parts of this process":  {"/openapi/v3", &tls.ConnectionState{}, true},
-		"a kind that is coming waits":           {"/apis/batch.volcano.sh/v1alpha1/namespaces/a/jobs", person, true},
+		"a pending CRD waits":                   {"/apis/batch.volcano.sh/v1alpha1/namespaces/a/jobs", person, true},
 		"a group of a like name goes through":   {"/apis/batch.volcano.sh.example.com/v1", person, false},
 		"a part of this process goes through":   {"/apis/batch.volcano.sh/v1alpha1/jobs", &tls.ConnectionState{}, false},
 		"so does one without encryption at all": {"/apis", nil, false},
@@ -38,8 +38,8 @@ func TestNobodySeesAPlaneWithoutItsKinds(t *testing.T) {
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				coming, answered := make(chan struct{}), false
-				k := newComingKinds(coming, []string{"batch.volcano.sh"})
+				crdsServed, answered := make(chan struct{}), false
+				k := newPendingCRDs(crdsServed, []string{"batch.volcano.sh"})
 				h := k.await(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 					answered = true
 					fmt.Fprint(w, `{"paths":{"apis/batch.volcano.sh/v1alpha1":{}}}`)
@@ -51,7 +51,7 @@ func TestNobodySeesAPlaneWithoutItsKinds(t *testing.T) {
 				if answered == tc.waits {
 					t.Errorf("answered before the kinds are there: %v", answered)
 				}
-				close(coming)
+				close(crdsServed)
 				time.Sleep(schemaLimit) // nobody reads the list of schemas here
 				synctest.Wait()
 				if !answered {
@@ -66,7 +66,7 @@ func TestAClientThatGoesAwayDoesNotWaitForKinds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, leave := context.WithCancel(t.Context())
 		done := make(chan struct{})
-		h := newComingKinds(nil, nil).await(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { close(done) }))
+		h := newPendingCRDs(nil, nil).await(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { close(done) }))
 		req := httptest.NewRequestWithContext(ctx, http.MethodGet, "/apis", nil)
 		req.TLS = &tls.ConnectionState{PeerCertificates: []*x509.Certificate{{}}}
 		go h.ServeHTTP(httptest.NewRecorder(), req)
@@ -82,7 +82,7 @@ func TestAPodGroupIsTakenInTheFirstSecondsOfAPlane(t *testing.T) {
 		served := make(chan struct{})
 		close(served)
 		var gathered, found atomic.Bool // the schemas, and PodGroups by the API server
-		k := newComingKinds(served, []string{"scheduling.volcano.sh"})
+		k := newPendingCRDs(served, []string{"scheduling.volcano.sh"})
 		h := k.await(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 			switch {
 			case req.Method == http.MethodPost && !found.Load():

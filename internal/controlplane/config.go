@@ -34,10 +34,10 @@ type Config struct {
 	// Dial connects to pods and Services, for webhooks and proxies; nil uses the machine's network.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 
-	// Coming is closed once the API groups ComingGroups are served, which other parts of this process define; nil: there are none.
-	// Until then clients with a certificate wait for answers that would be others without them, and everybody for the list of schemas.
-	Coming       <-chan struct{}
-	ComingGroups []string
+	// CRDsServed is closed once the API groups CRDGroups, which other components of this process install, are served. Until
+	// then, external clients wait for discovery and for those groups. It is nil if there are none.
+	CRDsServed <-chan struct{}
+	CRDGroups  []string
 
 	// Certs are the files that the API server needs. They are read again when they change on disk.
 	Certs Certs

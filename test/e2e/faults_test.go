@@ -396,7 +396,7 @@ func (x *trial) timedVolcano(after time.Duration) {
 func (x *trial) startFlow() {
 	x.t.Helper()
 	ctx, vc, t := x.t.Context(), x.story.vc, x.t
-	x.story.insist(func() error {
+	x.story.retry(func() error {
 		_, err := vc.CronJobs(apart).Create(ctx, &batch.CronJob{
 			TypeMeta: metav1.TypeMeta{APIVersion: batch.GroupVersion.String(), Kind: "CronJob"}, ObjectMeta: metav1.ObjectMeta{Name: "timed"},
 			Spec: batch.CronJobSpec{
@@ -407,7 +407,7 @@ func (x *trial) startFlow() {
 		return err
 	})
 	for name, script := range map[string]string{"first": "until test -e /marks/go; do sleep 0.1; done", "second": "true"} {
-		x.story.insist(func() error {
+		x.story.retry(func() error {
 			_, err := vc.JobTemplates(apart).Create(ctx, &flow.JobTemplate{
 				TypeMeta: metav1.TypeMeta{APIVersion: flow.GroupVersion.String(), Kind: "JobTemplate"}, ObjectMeta: metav1.ObjectMeta{Name: name},
 				Spec: storyJob(t, x.marks, "flow-"+name, `{tasks: [{name: t, replicas: 1, template: POD(`+script+`)}]}`).Spec,
@@ -415,7 +415,7 @@ func (x *trial) startFlow() {
 			return err
 		})
 	}
-	x.story.insist(func() error {
+	x.story.retry(func() error {
 		_, err := vc.JobFlows(apart).Create(ctx, &flow.JobFlow{
 			TypeMeta: metav1.TypeMeta{APIVersion: flow.GroupVersion.String(), Kind: "JobFlow"}, ObjectMeta: metav1.ObjectMeta{Name: "flow"},
 			Spec: flow.JobFlowSpec{JobRetainPolicy: flow.Retain, Flows: []flow.Flow{{Name: "first"}, {Name: "second", DependsOn: &flow.DependsOn{Targets: []string{"first"}}}}},

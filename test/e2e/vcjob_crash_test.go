@@ -140,7 +140,7 @@ func (s *volcanoCrash) submit() {
 		if err := yaml.Unmarshal([]byte(strings.ReplaceAll(text, "JOB", name)), j); err != nil {
 			s.t.Fatal(err)
 		}
-		s.insist(func() error {
+		s.retry(func() error {
 			made, err := s.vc.Jobs("default").Create(s.t.Context(), j, metav1.CreateOptions{})
 			if err == nil {
 				j = made
@@ -157,7 +157,7 @@ func (s *volcanoCrash) submit() {
 func (s *volcanoCrash) command(j *batch.Job, action batch.Action) {
 	s.t.Helper()
 	target := *metav1.NewControllerRef(j, batch.GroupVersion.WithKind("Job"))
-	s.insist(func() error {
+	s.retry(func() error {
 		_, err := s.vc.Commands(j.Namespace).Create(s.t.Context(), &bus.Command{
 			TypeMeta:   metav1.TypeMeta{APIVersion: bus.GroupVersion.String(), Kind: "Command"},
 			ObjectMeta: metav1.ObjectMeta{GenerateName: strings.ToLower(j.Name + "-" + string(action) + "-"), OwnerReferences: []metav1.OwnerReference{target}},
@@ -181,15 +181,15 @@ func (s *volcanoCrash) resume() {
 func (s *volcanoCrash) jobs() []batch.Job {
 	s.t.Helper()
 	var list *batch.JobList
-	s.insist(func() (err error) {
+	s.retry(func() (err error) {
 		list, err = s.vc.Jobs("default").List(s.t.Context(), metav1.ListOptions{})
 		return err
 	})
 	return list.Items
 }
 
-// insist asks until it is answered: a plane that has just begun serves Volcano's kinds and their webhooks a moment later.
-func (s *volcanoCrash) insist(ask func() error) {
+// retry repeats a request until it succeeds: a cluster serves the Volcano CRDs and webhooks shortly after it starts.
+func (s *volcanoCrash) retry(ask func() error) {
 	s.t.Helper()
 	var last error
 	err := wait.PollUntilContextTimeout(s.t.Context(), 50*time.Millisecond, time.Minute, true, func(context.Context) (bool, error) {

@@ -58,7 +58,7 @@ func (w *world) mustTell(history ...string) {
 	}
 }
 
-// BL-17.
+// kubernetes#42649.
 func TestAScheduleThatMissedMoreThanAHundredStartsGoesOn(t *testing.T) {
 	w := newWorld(t, at("2024-05-16 09:00:30"), newCronJob("* * * * *"))
 	w.cron.Status.LastScheduleTime = nil
@@ -72,7 +72,7 @@ func TestAScheduleThatMissedMoreThanAHundredStartsGoesOn(t *testing.T) {
 	w.mustHaveTold("TooManyMissedTimes", 1)
 }
 
-// BL-17, where the controller has kept a ledger before.
+// kubernetes#42649, where the controller has kept a ledger before.
 func TestAStatusThatWasSetBackStartsOnlyTheNewestDueTime(t *testing.T) {
 	w := newWorld(t, at("2024-05-16 12:50:30"), newCronJob("* * * * *"))
 	w.start()
@@ -88,7 +88,7 @@ func TestAStatusThatWasSetBackStartsOnlyTheNewestDueTime(t *testing.T) {
 	w.mustHaveTold("TooManyMissedTimes", 1)
 }
 
-// BL-19.
+// kubernetes#65457 and #63371.
 func TestAnEditedScheduleFiresThePast(t *testing.T) {
 	setUp := func(t *testing.T, options ...option) *world {
 		w := newWorld(t, at("2024-05-16 09:30:00"), newCronJob("0 0 1 1 *", options...))
@@ -122,7 +122,7 @@ func TestAnEditedScheduleFiresThePast(t *testing.T) {
 	})
 }
 
-// BL-21.
+// kubernetes#58748.
 func TestAJobThatNeverGetsReadyMakesNoPile(t *testing.T) {
 	w := newWorld(t, at("2024-05-16 10:00:30"), newCronJob("* * * * *", policy(batchv1.ForbidConcurrent)))
 	w.run = func(*batchv1.Job) (time.Duration, batchv1.JobConditionType) { return 0, "" }
@@ -149,7 +149,7 @@ func TestAJobThatNeverGetsReadyMakesNoPile(t *testing.T) {
 	)
 }
 
-// BL-23.
+// kubernetes#121594.
 func TestBackupAndRestoreCollideWhenTheClocksChange(t *testing.T) {
 	for name, tc := range map[string]struct {
 		schedule, zone, dst, from string
@@ -202,7 +202,7 @@ func TestBackupAndRestoreCollideWhenTheClocksChange(t *testing.T) {
 	}
 }
 
-// BL-25.
+// kubernetes#101148.
 func TestAMissedRunIsSeen(t *testing.T) {
 	w := newWorld(t, at("2024-05-16 10:00:30"), newCronJob("*/2 * * * *", deadline(20)))
 	w.start()
@@ -225,7 +225,7 @@ func TestAMissedRunIsSeen(t *testing.T) {
 	)
 }
 
-// BL-27.
+// kubernetes#45825 and #110919.
 func TestAResumedScheduleRunsAgain(t *testing.T) {
 	setUp := func(t *testing.T, options ...option) *world {
 		w := newWorld(t, at("2024-05-16 09:00:30"), newCronJob("*/1 * * * *", options...))

@@ -34,7 +34,7 @@ func main() {
 	ctx := command.UntilSignal(stopSignals...)
 
 	version := release.Version()
-	etcd := backup.Etcd{Save: controlplane.SaveSnapshot, Restore: controlplane.RestoreSnapshot}
+	etcd := backup.Etcd{Save: controlplane.SaveSnapshot, Restore: controlplane.RestoreSnapshot, Read: controlplane.ReadSnapshot}
 	streams := command.Streams{In: os.Stdin, Out: os.Stdout, ErrOut: os.Stderr}
 	os.Exit(int(cli.MainAs(ctx, os.Args[0], os.Args[1:], streams, cli.Deps{
 		Version: version,

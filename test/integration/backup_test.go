@@ -34,7 +34,9 @@ func TestBackupUnderLoadRestores(t *testing.T) {
 			return nil
 		})
 	}
-	awaitArchivedLog(p.Dir)
+	const profile = "/node/seccomp/audit.json"
+	noError(t, os.MkdirAll(filepath.Dir(p.Dir+profile), 0o700))
+	noError(t, os.WriteFile(p.Dir+profile, []byte("{}"), 0o600))
 
 	var load sync.WaitGroup
 	started := make(chan struct{})
@@ -76,6 +78,9 @@ func TestBackupUnderLoadRestores(t *testing.T) {
 	// The second round restores a backup of the stopped first one.
 	for _, dir := range []string{work + "/first", work + "/second"} {
 		succeeds(t, drover(dir, "restore", file))
+		if text, err := os.ReadFile(dir + profile); string(text) != "{}" {
+			t.Errorf("restored seccomp profile: %q, %v", text, err)
+		}
 		restored := plane.Start(t, plane.Options{Dir: dir, Durable: true})
 		if out := succeeds(t, drover(dir, "wait", "--all", "--timeout", "3m")); !strings.Contains(out, "load-20") {
 			t.Errorf("a Job from before the backup is missing:\n%s", out)

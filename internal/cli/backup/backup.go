@@ -56,7 +56,7 @@ Jobs that had finished when the backup was taken stay finished. Pods that were r
 			if err != nil {
 				return err
 			}
-			taken, err := backup.Restore(cmd.Context(), args[0], standalone.Dir(dir), etcd)
+			taken, err := backup.Restore(cmd.Context(), args[0], standalone.Dir(dir), etcd, func(err error) { f.Printf("Warning: %v\n", err) })
 			if err != nil {
 				return &command.Error{Err: fmt.Errorf("restoring %s: %w", args[0], err), Code: command.ExitFailed}
 			}

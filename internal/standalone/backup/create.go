@@ -14,13 +14,15 @@ import (
 	"time"
 
 	"github.com/drover-dev/drover/internal/archive"
+	"github.com/drover-dev/drover/internal/archive/recorder"
 	"github.com/drover-dev/drover/internal/standalone"
 )
 
-// Etcd takes and restores etcd snapshots. It is passed in, because only main links the control plane.
+// Etcd takes, restores and reads etcd snapshots. It is passed in, because only main links the control plane.
 type Etcd struct {
 	Save    func(ctx context.Context, socket, file string) error
 	Restore func(file, dir string) error
+	Read    func(file string, read func(recorder.Store) error) error
 }
 
 // Create writes a backup of a running or stopped cluster to file, with mode 0600. An existing file is replaced only by a complete backup.
@@ -75,7 +77,7 @@ func writeCluster(ctx context.Context, w *tar.Writer, dir standalone.Dir, stagin
 		return err
 	}
 	if err := writeTrees(ctx, w, string(dir), standalone.FormatFile, "images.yaml", "notify.yaml", "pki",
-		"node/images/registries.json", "node/logs", "node/retained"); err != nil {
+		"node/images/registries.json", "node/seccomp", "node/logs", "node/retained"); err != nil {
 		return err
 	}
 	if err := archive.Snapshot(ctx, string(dir), filepath.Join(staging, "archive")); err != nil {

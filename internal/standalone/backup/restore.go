@@ -5,6 +5,7 @@ package backup
 import (
 	"archive/tar"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -15,12 +16,13 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-dev/drover/internal/archive/recorder"
 	"github.com/drover-dev/drover/internal/standalone"
 )
 
 // Restore creates a data directory from a backup, and returns when the backup was taken. dir must be empty or missing. The whole file is
-// verified before anything is written.
-func Restore(ctx context.Context, file string, dir standalone.Dir, etcd Etcd) (time.Time, error) {
+// verified before anything is written. warn is called if the run archive cannot be completed, which does not stop the restore.
+func Restore(ctx context.Context, file string, dir standalone.Dir, etcd Etcd, warn func(error)) (time.Time, error) {
 	entries, err := os.ReadDir(string(dir))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return time.Time{}, err
@@ -34,10 +36,10 @@ func Restore(ctx context.Context, file string, dir standalone.Dir, etcd Etcd) (t
 	if err != nil {
 		return time.Time{}, err
 	}
-	return m.Created, unpack(ctx, file, dir, etcd)
+	return m.Created, unpack(ctx, file, dir, etcd, warn)
 }
 
-func unpack(ctx context.Context, file string, dir standalone.Dir, etcd Etcd) error {
+func unpack(ctx context.Context, file string, dir standalone.Dir, etcd Etcd, warn func(error)) error {
 	if err := errors.Join(os.MkdirAll(string(dir), 0o700), os.Chmod(string(dir), 0o700)); err != nil {
 		return err
 	}
@@ -59,7 +61,13 @@ func unpack(ctx context.Context, file string, dir standalone.Dir, etcd Etcd) err
 	}
 	snapshot := filepath.Join(staging, snapshotName)
 	if _, err := os.Stat(snapshot); err == nil {
-		if err := errors.Join(etcd.Restore(snapshot, standalone.Dir(staging).Etcd()), os.Remove(snapshot)); err != nil {
+		if err := etcd.Restore(snapshot, standalone.Dir(staging).Etcd()); err != nil {
+			return err
+		}
+		if err := completeArchive(ctx, staging, format, etcd); err != nil && ctx.Err() == nil {
+			warn(fmt.Errorf("runs that were deleted just before the backup may be missing from the run archive: %w", err))
+		}
+		if err := errors.Join(ctx.Err(), os.Remove(snapshot)); err != nil {
 			return err
 		}
 	}
@@ -67,6 +75,18 @@ func unpack(ctx context.Context, file string, dir standalone.Dir, etcd Etcd) err
 		return err
 	}
 	return dir.MarkRestored(format)
+}
+
+// completeArchive records the runs that were not yet archived when the snapshot was taken, unless recording is off.
+func completeArchive(ctx context.Context, staging string, format []byte, etcd Etcd) error {
+	var settings standalone.Settings
+	if err := json.Unmarshal(format, &settings); err != nil {
+		return fmt.Errorf("reading %s: %w", standalone.FormatFile, err)
+	}
+	if settings.ArchiveRetention != nil && settings.ArchiveRetention.Duration == 0 {
+		return nil
+	}
+	return etcd.Read(filepath.Join(staging, snapshotName), func(history recorder.Store) error { return recorder.CatchUp(ctx, staging, history) })
 }
 
 func extractFile(path string, modified time.Time, content io.Reader) error {

@@ -1,0 +1,44 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package upgrade
+
+import (
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/drover-dev/drover/internal/testutil/plane"
+)
+
+// testdata/write-backup.sh wrote the fixture with commit 14f0c3a. The Job "unarchived" was deleted before it was archived.
+func TestBackupFormat1RestoresWhole(t *testing.T) {
+	t.Parallel()
+	dir := filepath.Join(t.TempDir(), "data")
+	run(t, plane.Binary(t), "--data-dir", dir, "restore", "testdata/backup-1.tar.gz")
+	plane.Start(t, plane.Options{Dir: dir, Durable: true})
+	for args, pattern := range map[string]string{
+		"kubectl get configmap settings -o jsonpath={.data.greeting}": `^grüß dich$`,
+		"kubectl get jobtemplates -o name":                            `/step\n`,
+		"kubectl get pods --no-headers":                               `^kept-\S+ +0/1 +Completed.*\n$`,
+
+		"logs kept":               `^kept output\n$`,
+		"logs cronjob/nightly":    `disk is full`,
+		"logs jobflow/flow":       `step output`,
+		"logs unarchived":         `unarchived output`,
+		"explain cronjob/nightly": `exited with code 3`,
+		"explain unarchived":      `unarchived is Complete`,
+	} {
+		var out []byte
+		matches := func() bool {
+			out, _ = plane.Command(t, append([]string{"--data-dir", dir}, strings.Fields(args)...)...).CombinedOutput()
+			return regexp.MustCompile(pattern).Match(out)
+		}
+		for deadline := time.Now().Add(time.Minute); !matches(); time.Sleep(200 * time.Millisecond) {
+			if time.Now().After(deadline) {
+				t.Fatalf("drover %s does not print %q:\n%s", args, pattern, out)
+			}
+		}
+	}
+}

@@ -3,12 +3,14 @@
 package target
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"net/url"
 	"os"
 	"path/filepath"
 	"time"
 
+	"golang.org/x/sys/unix"
 	"k8s.io/apimachinery/pkg/api/meta"
 	"k8s.io/cli-runtime/pkg/genericclioptions"
 	"k8s.io/client-go/discovery"
@@ -48,7 +50,7 @@ func (g *Getter) ToDiscoveryClient() (discovery.CachedDiscoveryInterface, error)
 	client, err := disk.NewCachedDiscoveryClientForConfig(g.Cluster.Config,
 		filepath.Join(dir, "discovery"), filepath.Join(dir, "http"), discoveryAge)
 	if err != nil {
-		return nil, fmt.Errorf("preparing to ask which kinds there are: %w", err)
+		return nil, fmt.Errorf("creating the discovery client: %w", err)
 	}
 	g.discovery = client
 	return client, nil
@@ -71,18 +73,31 @@ func (g *Getter) ToRESTMapper() (meta.RESTMapper, error) {
 	return g.mapper, nil
 }
 
-// CacheDir returns where answers of the cluster may be remembered. A cluster has its own place: planes come and go on the
-// same ports, so that a cache by address would show one the kinds of another.
+// CacheDir returns the directory of the discovery cache. Standalone clusters reuse ports, so theirs is not chosen by address.
 func (c *Cluster) CacheDir() string {
 	if c.DataDir != "" {
 		return PlaneCacheDir(c.DataDir)
 	}
+	return userCacheDir(url.PathEscape(c.Config.Host))
+}
+
+// PlaneCacheDir returns the directory of the discovery cache for a standalone cluster. Only the user who runs the cluster caches in
+// its data directory, because that user could not delete what root creates there.
+func PlaneCacheDir(dataDir string) string { return standaloneCacheDir(dataDir, os.Geteuid()) }
+
+func standaloneCacheDir(dataDir string, uid int) string {
+	run := filepath.Join(dataDir, "run")
+	var stat unix.Stat_t
+	if unix.Stat(run, &stat) == nil && int(stat.Uid) != uid {
+		return userCacheDir(fmt.Sprintf("standalone-%x", sha256.Sum256([]byte(dataDir))))
+	}
+	return filepath.Join(run, "cache")
+}
+
+func userCacheDir(name string) string {
 	dir, err := os.UserCacheDir()
 	if err != nil {
 		dir = os.TempDir() // the cache copes with files that it cannot write
 	}
-	return filepath.Join(dir, "drover", url.PathEscape(c.Config.Host))
+	return filepath.Join(dir, "drover", name)
 }
-
-// PlaneCacheDir returns where clients remember answers of the cluster with that data directory.
-func PlaneCacheDir(dataDir string) string { return filepath.Join(dataDir, "run", "cache") }

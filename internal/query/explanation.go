@@ -111,15 +111,21 @@ func (s *Source) explainFlow(ctx context.Context, r *explain.Report, w *Workload
 
 // explainCron explains a CronJob, and then its last finished run.
 func (s *Source) explainCron(ctx context.Context, r *explain.Report, w *Workload) error {
+	runs, runsErr := s.CronRuns(ctx, w.Ref, Filter{Limit: recentInList})
+	var recent []explain.CronRun
+	for _, run := range runs {
+		recent = append(recent, explain.CronRun{
+			Name: run.Name, State: string(run.State), Start: run.Start, End: run.End, Succeeded: run.State == Succeeded, Failed: run.State == Failed,
+		})
+	}
 	target := workload.Ref{Kind: workload.Lookup(w.Kind), Name: w.Name}
-	text, err := explain.CronJob(ctx, s.Client, w.Namespace, target, s.Clock.Now().In(s.Zone))
+	text, err := explain.CronJob(ctx, s.Client, w.Namespace, target, recent, s.Clock.Now().In(s.Zone))
 	if err != nil {
 		return err
 	}
 	r.WriteString(text)
-	runs, err := s.CronRuns(ctx, w.Ref, Filter{Limit: recentInList})
-	if err != nil {
-		r.Line("warning", "its runs cannot be read: %v", err)
+	if runsErr != nil {
+		r.Line("warning", "its runs cannot be read: %v", runsErr)
 	}
 	if i := slices.IndexFunc(runs, func(run Run) bool { return !run.End.IsZero() }); i >= 0 {
 		return s.addExplanation(ctx, r, runs[i].Ref)

@@ -26,9 +26,16 @@ const (
 	cronLedgerSize = 1024
 )
 
+// CronRun is a live or archived Job of a CronJob. The CronJob's own history lacks manual runs, and those from before it was recreated.
+type CronRun struct {
+	Name, State       string
+	Start, End        time.Time
+	Succeeded, Failed bool
+}
+
 // CronJob explains a batch/v1 or Volcano CronJob: which controller schedules it, how its latest runs went, and what
-// happens next. now must be in the time zone of schedules that set none.
-func CronJob(ctx context.Context, client kubernetes.Interface, namespace string, ref workload.Ref, now time.Time) (string, error) {
+// happens next. runs are sorted newest first. now must be in the time zone of schedules that set none.
+func CronJob(ctx context.Context, client kubernetes.Interface, namespace string, ref workload.Ref, runs []CronRun, now time.Time) (string, error) {
 	o, _, err := workload.Observe(ctx, client, namespace, ref, now)
 	if err != nil {
 		return "", err
@@ -38,23 +45,35 @@ func CronJob(ctx context.Context, client kubernetes.Interface, namespace string,
 	if list, err := client.CoreV1().Events(namespace).List(ctx, metav1.ListOptions{FieldSelector: selector}); err == nil {
 		warnings = list.Items // optional: the user may not be allowed to list events
 	}
-	return cronJobText(o, warnings), nil
+	return cronJobText(o, runs, warnings), nil
 }
 
-func cronJobText(o cronjob.Observed, warnings []corev1.Event) string {
+func cronJobText(o cronjob.Observed, runs []CronRun, warnings []corev1.Event) string {
 	var b strings.Builder
 	line := func(label, format string, args ...any) {
 		fmt.Fprintf(&b, "  %-9s %s\n", label, fmt.Sprintf(format, args...))
 	}
 	at := func(t time.Time) string { return t.UTC().Format(time.RFC3339) }
-	c, summary := o.CronJob, cronjob.Summarize(o)
+	c, summary, history := o.CronJob, cronjob.Summarize(o), cronjob.History(o)
+	for _, run := range runs {
+		if run.Succeeded && run.End.After(summary.LastSuccess) {
+			summary.LastSuccess = run.End
+		}
+		if run.Failed && run.End.After(summary.LastFailure) {
+			summary.LastFailure = run.End
+		}
+	}
 
-	fmt.Fprintf(&b, "%s %s\n", c.Name, cronJobState(o))
+	fmt.Fprintf(&b, "%s %s\n", c.Name, cronJobState(o, len(runs)+len(history) > 0))
 	if s := o.Rules.Schedule(); s != nil {
 		line("schedule", "%s (%s)", s, s.Describe())
 	}
 	line("policy", "%s, %s", o.Rules.Concurrency(), english.Plural(len(c.Status.Active), "active Job", ""))
-	history := cronjob.History(o)
+	if len(history) == 0 {
+		for _, run := range slices.Backward(runs[:min(len(runs), cronRecentRuns)]) {
+			line("run", "%s %s; %s", at(run.Start), run.Name, run.State)
+		}
+	}
 	for _, t := range history[max(0, len(history)-cronRecentRuns):] {
 		when := at(t.Due)
 		if t.Count > 1 {
@@ -97,7 +116,7 @@ func cronJobText(o cronjob.Observed, warnings []corev1.Event) string {
 	return b.String()
 }
 
-func cronJobState(o cronjob.Observed) string {
+func cronJobState(o cronjob.Observed, hasRuns bool) string {
 	switch c := o.CronJob; {
 	case c.Deleting:
 		return "is being deleted"
@@ -113,6 +132,8 @@ func cronJobState(o cronjob.Observed) string {
 		return "is scheduled by the built-in controller"
 	case cronjob.LastScheduledByDrover(c):
 		return "is scheduled by Drover"
+	case hasRuns:
+		return "is active"
 	}
 	return "is active; Drover has not recorded any run of it"
 }

@@ -36,7 +36,7 @@ func TestCronJob(t *testing.T) {
 				ObjectMeta: metav1.ObjectMeta{Namespace: clitest.Namespace, Name: "e"},
 				Type:       corev1.EventTypeWarning, Reason: "FailedCreate", Message: "exceeded quota", LastTimestamp: metav1.NewTime(now),
 			}).Kubernetes()
-			got, err := CronJob(t.Context(), client, clitest.Namespace, workload.Ref{Kind: workload.Lookup("cronjob"), Name: "c"}, now)
+			got, err := CronJob(t.Context(), client, clitest.Namespace, workload.Ref{Kind: workload.Lookup("cronjob"), Name: "c"}, nil, now)
 			if err != nil {
 				t.Fatal(err)
 			}

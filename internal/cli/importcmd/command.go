@@ -61,7 +61,7 @@ Remove the imported lines from the crontab, or they run twice.
   drover import crontab /etc/cron.d/backup | drover apply -f -`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 1 {
-				return command.Usagef("import crontab takes one file, but there are %d", len(args))
+				return command.Usagef("import crontab takes one file, got %d", len(args))
 			}
 			if len(args) == 1 {
 				o.File = args[0]
@@ -76,9 +76,9 @@ Remove the imported lines from the crontab, or they run twice.
 		},
 		RunE: func(cmd *cobra.Command, _ []string) error { return run(cmd.Context(), o) },
 	}
-	sub.Flags().BoolVar(&system, "system", false, "the crontab has a user column (default: if it is /etc/crontab, is in a cron.d directory, or names root there)")
-	sub.Flags().StringVar(&o.User, "run-as", "", "user for a crontab without a user column (default: the name of a file in /var/spool/cron, else the current user)")
-	sub.Flags().StringVar(&o.Zone, "tz", "", "time zone of lines without CRON_TZ (default: that of the cluster)")
+	sub.Flags().BoolVar(&system, "system", false, "The crontab has a user column (default: if it is /etc/crontab, is in a cron.d directory, or names root there)")
+	sub.Flags().StringVar(&o.User, "run-as", "", "User for a crontab without a user column (default: the name of a file in /var/spool/cron, else the current user)")
+	sub.Flags().StringVar(&o.Zone, "tz", "", "Time zone of lines without CRON_TZ (default: that of the cluster)")
 	cmd := &cobra.Command{
 		Use: "import", Short: "Convert the jobs of another scheduler to manifests",
 		Long:    "Convert the jobs of another scheduler to manifests. No cluster is needed.\n\n" + exitCodes,

@@ -51,12 +51,26 @@ func (c *converter) manifest(e *crontab.Entry) ([]byte, error) {
 	if zone != "" {
 		cron.WithTimeZone(zone)
 	}
-	if e.Input != "" {
-		c.notes.Insert(fmt.Sprintf(`line %d: as in cron, the text after %% is standard input; write \%% for a percent sign`, e.Line))
-	}
+	c.addNotes(e)
 	// Apply configurations print only the fields that are set.
 	return yaml.Marshal(new(batchapply.CronJobApplyConfiguration).WithAPIVersion("batch/v1").WithKind("CronJob").WithName(c.name(e, owner)).
 		WithLabels(map[string]string{"drover.dev/imported-from": "crontab"}).WithAnnotations(annotations).WithSpec(cron))
+}
+
+// addNotes points out what is easily misread, and where the CronJob differs from Debian's cron.
+func (c *converter) addNotes(e *crontab.Entry) {
+	if e.Input != "" {
+		c.notes.Insert(fmt.Sprintf(`line %d: as in cron, the text after %% is standard input; write \%% for a percent sign`, e.Line))
+	}
+	if strings.Contains(e.Command, `\\`) {
+		c.notes.Insert(fmt.Sprintf(`line %d: the shell receives \\ unchanged, but Debian's cron reduces it to \; if the crontab ran there, write \`, e.Line))
+	}
+	if e.Schedule.EndsOnSunday {
+		c.notes.Insert(fmt.Sprintf("line %d: the CronJob runs on every day of the range that ends on Sunday, but Debian's cron ignores that range", e.Line))
+	}
+	if e.Env["CRON_TZ"] != "" {
+		c.notes.Insert("CRON_TZ became spec.timeZone. Debian's cron ignores CRON_TZ; if the crontab ran there, remove it to keep the same times.")
+	}
 }
 
 func (c *converter) owner(e *crontab.Entry) (account, error) {

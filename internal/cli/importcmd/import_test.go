@@ -54,6 +54,8 @@ func TestUnusualInput(t *testing.T) {
 		"line 1: it is not UTF-8": "@daily echo caf\xe9",
 		"UTF-16":                  "\xff\xfe@\x00",
 		"exceeds the limit":       strings.Repeat("A=b\n", maxLines+1),
+		"cron reduces it":         `@daily echo a\\b`,
+		"ignores that range":      "0 0 * * Fri-Sun true",
 		"-2\nspec:":               "@daily true\n@daily true",
 	} {
 		if got := convert(t, text); !strings.Contains(got, want) {

@@ -5,6 +5,7 @@ package crontab
 import (
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -78,10 +79,38 @@ func TestTranslatedSchedulesFireWhenCronWould(t *testing.T) {
 	}
 }
 
+func TestTranslatedSchedulesMatchDebianCron(t *testing.T) {
+	data, err := os.ReadFile("testdata/debian-cron.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	start := time.Date(2028, 1, 1, 0, 0, 0, 0, time.UTC)
+	for line := range strings.Lines(string(data)) {
+		if line[0] == '#' {
+			continue
+		}
+		text, want, _ := strings.Cut(line, "\t")
+		translated, _, err := cutSchedule(text)
+		s, parseErr := schedule.Parse(translated.Expr, time.LoadLocation)
+		if err != nil || parseErr != nil {
+			t.Fatalf("%q: %v, %v", text, err, parseErr)
+		}
+		s = s.WithBothDays(translated.BothDays)
+		var runs, minutes int64
+		for at := s.Next(start.Add(-1)); at.Year() == start.Year(); at = s.Next(at) {
+			runs, minutes = runs+1, minutes+int64(at.Sub(start)/time.Minute)
+		}
+		if got := fmt.Sprintln(runs, minutes); got != want {
+			t.Errorf("%q as %+v: got %q, want %q", text, translated, got, want)
+		}
+	}
+}
+
 func TestPercentSigns(t *testing.T) {
 	for text, want := range map[string][2]string{
 		`date +\%F`:      {"date +%F", ""},
 		`cat%one%%100\%`: {"cat", "one\n\n100%\n"},
+		`cat%a\\%b\\c`:   {"cat", `a\%b\\c` + "\n"},
 		`cat%one%`:       {"cat", "one\n"},
 		`echo \\%a\b`:    {`echo \\`, "a\\b\n"},
 		`echo é\é \ `:    {`echo é\é \ `, ""},

@@ -94,7 +94,8 @@ func splitInput(text string) (command, input string) {
 	for i := 0; i < len(text); i++ {
 		switch c := text[i]; {
 		case c == '%':
-			b.WriteByte('\n')
+			input = strings.NewReplacer(`\%`, "%", "%", "\n").Replace(text[i+1:]) // here, a backslash does not escape another
+			text = text[:i]
 		case c == '\\' && i+1 < len(text):
 			if i++; text[i] != '%' {
 				b.WriteByte(c)
@@ -104,7 +105,7 @@ func splitInput(text string) (command, input string) {
 			b.WriteByte(c)
 		}
 	}
-	command, input, _ = strings.Cut(b.String(), "\n")
+	command = b.String()
 	if trimmed := strings.TrimRight(command, blanks); !strings.HasSuffix(trimmed, `\`) {
 		command = trimmed
 	}

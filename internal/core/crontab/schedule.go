@@ -5,6 +5,7 @@ package crontab
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 )
@@ -17,6 +18,8 @@ type Schedule struct {
 	BothDays bool
 	// FixedTime is set for a schedule that cron runs exactly once when daylight saving time skips or repeats its time.
 	FixedTime bool
+	// EndsOnSunday is set for a range such as "fri-sun" or "6-0". Debian's cron accepts it, but it matches no day there.
+	EndsOnSunday bool
 }
 
 var macros = map[string]string{
@@ -32,6 +35,8 @@ type field struct {
 
 // sunday is the second number for that day, which CronJobs reject.
 const sunday = 7
+
+var rangeToSunday = regexp.MustCompile(`(?i)([1-7]|mon|tue|wed|thu|fri|sat)-(0+|sun)\b`)
 
 var fields = [...]field{
 	{"minute", 0, 59, ""},
@@ -62,9 +67,11 @@ func cutSchedule(line string) (s Schedule, rest string, err error) {
 			return s, "", fmt.Errorf("%s %q: %w", f.name, word, err)
 		}
 		star[i] = word[0] == '*'
+		s.EndsOnSunday = f.high == sunday && rangeToSunday.MatchString(word)
 	}
 	return Schedule{
 		Expr: strings.Join(out[:], " "), FixedTime: !star[0] && !star[1], BothDays: (star[2] || star[4]) && out[2] != "*" && out[4] != "*",
+		EndsOnSunday: s.EndsOnSunday,
 	}, line, nil
 }
 

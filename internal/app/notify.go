@@ -36,3 +36,10 @@ func (c *Controllers) addNotifier(cfg config.Controllers, kube kubernetes.Interf
 	c.add("notify", n)
 	return nil
 }
+
+// UseArchive lets notifications describe pods that have been deleted. It must be called before Run.
+func (c *Controllers) UseArchive(archive notify.Archive) {
+	if n, ok := c.parts["notify"].(*notify.Notifier); ok {
+		n.Archive = archive
+	}
+}

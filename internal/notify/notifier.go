@@ -40,6 +40,9 @@ type Config struct {
 
 // Notifier watches workloads and delivers their notifications. Only one may run for a StateSecret.
 type Notifier struct {
+	// Archive is optional, and must be set before Run.
+	Archive Archive
+
 	cfg    Config
 	secret cache.ObjectName
 	kube   kubernetes.Interface

@@ -112,6 +112,9 @@ func TestInvalidTargetsNameTheField(t *testing.T) {
 		"events: [failure]":                 `targets.a.events: "failure" is not one of`,
 		"logLines: 101":                     "targets.a.logLines",
 		"repeatInterval: -1s":               "targets.a.repeatInterval",
+		"logLines: '5'":                     "logLines must be a whole number without quotes",
+		"events: failed":                    "events must be a list",
+		"repeatInterval: 15":                "repeatInterval must be a duration",
 		"logs: 3":                           `unknown field "logs"`,
 	} {
 		_, err := parseTargets("file", []byte("targets: {a: {"+target+"}}"))

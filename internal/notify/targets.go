@@ -3,11 +3,15 @@
 package notify
 
 import (
+	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"os"
+	"reflect"
 	"slices"
+	"strings"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -70,7 +74,7 @@ func parseTargets(path string, text []byte) (Targets, error) {
 		Targets Targets `json:"targets"`
 	}
 	if err := yaml.UnmarshalStrict(text, &file); err != nil {
-		return nil, fmt.Errorf("%s: %s; the format is targets: {NAME: {url: URL}}", path, anyURL.ReplaceAllString(err.Error(), "<url>"))
+		return nil, fmt.Errorf("%s: %s; the format is targets: {NAME: {url: URL}}", path, describeYAMLError(err))
 	}
 	var errs []error
 	for _, name := range file.Targets.Names() {
@@ -82,6 +86,26 @@ func parseTargets(path string, text []byte) (Targets, error) {
 		}
 	}
 	return file.Targets, errors.Join(errs...)
+}
+
+// describeYAMLError hides URLs, and the fact that the file is decoded through JSON into Go types.
+func describeYAMLError(err error) string {
+	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+		expected := map[reflect.Kind]string{reflect.Int: "a whole number without quotes", reflect.Slice: "a list such as [a, b]", reflect.String: "a string"}
+		want := cmp.Or(expected[wrong.Type.Kind()], "a mapping")
+		if strings.HasSuffix(wrong.Field, "repeatInterval") {
+			want = "a duration such as 0s or 15m"
+		}
+		return cmp.Or(wrong.Field, "the file") + " must be " + want
+	}
+	for errors.Unwrap(err) != nil {
+		err = errors.Unwrap(err)
+	}
+	text := strings.TrimPrefix(anyURL.ReplaceAllString(err.Error(), "<url>"), "json: ")
+	if strings.Contains(text, "cannot start any token") {
+		text += " (indent with spaces, not tabs, and quote values that start with a symbol)"
+	}
+	return text
 }
 
 func (t Target) problems() (problems []string) {

@@ -163,23 +163,27 @@ func (c *cluster) await(ctx context.Context, what string, done func() bool) erro
 	return nil
 }
 
-// startProfiles starts the CPU profiles if -profile is set.
+// startProfiles starts the CPU profiles if -profile is set. A heap profile of the controller follows them.
 func (c *cluster) startProfiles(ctx context.Context) {
 	if c.profileDir == "" || c.side != drover {
 		return
 	}
-	c.profiles.Go(func() error { return c.saveProfile(ctx, "controller", http.DefaultClient, "http://"+c.pprofAddress) })
+	cpu := fmt.Sprint("/debug/pprof/profile?seconds=", c.profileSeconds)
+	c.profiles.Go(func() error { 
+		base := "http://" + c.pprofAddress
+		return errors.Join(c.saveProfile(ctx, "controller", http.DefaultClient, base+cpu), c.saveProfile(ctx, "controller-heap", http.DefaultClient, base+"/debug/pprof/heap"))
+	})
 	c.profiles.Go(func() error {
 		client, err := rest.HTTPClientFor(c.config)
 		if err != nil {
 			return err
 		}
-		return c.saveProfile(ctx, "server", client, c.config.Host)
+		return c.saveProfile(ctx, "server", client, c.config.Host+cpu)
 	})
 }
 
-func (c *cluster) saveProfile(ctx context.Context, name string, client *http.Client, base string) error {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, fmt.Sprint(base, "/debug/pprof/profile?seconds=", c.profileSeconds), nil)
+func (c *cluster) saveProfile(ctx context.Context, name string, client *http.Client, url string) error {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return err
 	}

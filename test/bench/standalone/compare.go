@@ -6,42 +6,93 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
+	"path"
+	"regexp"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 )
 
+// settleTime lets a new cluster finish its background startup work before it is measured.
+const settleTime = 2 * time.Second
+
+// side is one configuration of a comparison, with one sample per round.
+type side struct {
+	name, binary string
+	flags        []string
+
+	rates, cpuMillis []float64
+	writes           string // of the last round
+}
+
 // compare measures throughput in alternating runs, each on a new cluster.
 func (b *bench) compare(ctx context.Context) error {
-	type side struct {
-		name, binary string
-		flags        []string
-		rates        []float64
-	}
 	sides := []*side{{name: "default", binary: b.binary}, {name: "without the archive", binary: b.binary, flags: []string{"--archive-retention=0"}}}
-	if b.baseline != "" {
-		sides = append(sides, &side{name: "baseline", binary: b.baseline})
+	for binary := range strings.FieldsSeq(b.baseline) {
+		sides = append(sides, &side{name: binary, binary: binary})
 	}
 	for round := range b.rounds {
-		for i, s := range sides {
-			b.binary = s.binary
-			if _, err := b.up(ctx, fmt.Sprint(round, "-", i), s.flags...); err != nil {
-				return err
-			}
-			if _, err := b.client.Discovery().ServerGroups(); err != nil { // waits until the Volcano CRDs are served
-				return err
-			}
-			begin := time.Now()
-			err := b.runJobs(ctx, "many", b.many, b.many, nil)
-			s.rates = append(s.rates, float64(b.many)/time.Since(begin).Seconds())
-			if err := errors.Join(err, b.down()); err != nil {
+		for i := range sides {
+			s := sides[(round+i)%len(sides)] // no side always runs first
+			if err := errors.Join(b.measure(ctx, s, fmt.Sprint(round, "-", i)), b.down()); err != nil {
 				return err
 			}
 		}
 	}
 	for _, s := range sides {
-		slices.Sort(s.rates)
-		b.row(fmt.Sprintf("%d concurrent Jobs, %s", b.many, s.name), "%.0f Jobs/s, of %.0f", s.rates[len(s.rates)/2], s.rates)
+		b.row(fmt.Sprintf("%d concurrent Jobs, %s", b.many, s.name), "%.0f Jobs/s, of %.0f; per Job: %.1f ms of server CPU, %s",
+			median(s.rates), s.rates, median(s.cpuMillis), s.writes)
 	}
 	return b.print(os.Stdout)
 }
+
+func (b *bench) measure(ctx context.Context, s *side, dir string) error {
+	b.binary = s.binary
+	if _, err := b.up(ctx, dir, s.flags...); err != nil {
+		return err
+	}
+	if _, err := b.client.Discovery().ServerGroups(); err != nil { // waits until the Volcano CRDs are served
+		return err
+	}
+	if err := errors.Join(b.runJobs(ctx, "warm", 1, 1, nil), pause(ctx, settleTime)); err != nil {
+		return err
+	}
+	before, err := b.countWrites(ctx)
+	if err != nil {
+		return err
+	}
+	begin, cpu, n := time.Now(), b.cpu(), float64(b.many)
+	if err := b.runJobs(ctx, "many", b.many, b.many, nil); err != nil {
+		return err
+	}
+	s.rates = append(s.rates, n/time.Since(begin).Seconds())
+	s.cpuMillis = append(s.cpuMillis, float64((b.cpu()-cpu).Milliseconds())/n)
+	after, err := b.countWrites(ctx)
+	var writes []string
+	for _, resource := range slices.Sorted(maps.Keys(after)) {
+		if perJob := (after[resource] - before[resource]) / n; perJob >= 0.05 {
+			writes = append(writes, fmt.Sprintf("%.1f %s", perJob, resource))
+		}
+	}
+	s.writes = "writes to " + strings.Join(writes, ", ")
+	return err
+}
+
+var writeCounter = regexp.MustCompile(`(?m)^apiserver_request_total\{.*,resource="(\w+)".*,subresource="(\w*)",verb="(?:POST|PUT|PATCH|APPLY|DELETE)".* (\S+)$`)
+
+// countWrites returns the API server's write requests so far, by resource.
+func (b *bench) countWrites(ctx context.Context) (map[string]float64, error) {
+	metrics, err := b.client.Discovery().RESTClient().Get().AbsPath("/metrics").DoRaw(ctx)
+	counts := map[string]float64{}
+	for _, m := range writeCounter.FindAllStringSubmatch(string(metrics), -1) {
+		n, parseErr := strconv.ParseFloat(m[3], 64)
+		counts[path.Join(m[1], m[2])] += n
+		err = errors.Join(err, parseErr)
+	}
+	return counts, err
+}
+
+func median(samples []float64) float64 { return slices.Sorted(slices.Values(samples))[len(samples)/2] }

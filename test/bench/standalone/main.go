@@ -51,7 +51,7 @@ func main() {
 	flag.StringVar(&b.profile, "profile", "", "write a CPU profile of the cluster, taken while the many Jobs run, to this file, and do nothing else")
 	flag.IntVar(&b.soak, "soak", 0, "only run this many Jobs under a history limit, and report resource use")
 	flag.IntVar(&b.rounds, "compare", 0, "only compare throughput with and without the run archive, in this many rounds")
-	flag.StringVar(&b.baseline, "baseline", "", "another drover binary for -compare")
+	flag.StringVar(&b.baseline, "baseline", "", "other drover binaries, separated by spaces, for -compare")
 	flag.Parse()
 	if err := b.run(ctx); err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)

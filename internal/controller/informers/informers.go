@@ -15,25 +15,18 @@ const informerStopTimeout = time.Second
 
 // Follow runs an informer until ctx is canceled.
 func Follow(ctx context.Context, informer cache.SharedInformer) {
-	waitWithStopTimeout(ctx.Done(), func() { informer.RunWithContext(ctx) })
-}
-
-// waitWithStopTimeout returns when wait does, or informerStopTimeout after stop has been closed.
-func waitWithStopTimeout(stop <-chan struct{}, wait func()) {
 	exited := make(chan struct{})
 	go func() {
 		defer close(exited)
-		wait()
+		informer.RunWithContext(ctx)
 	}()
 	select {
 	case <-exited:
 		return
-	case <-stop:
+	case <-ctx.Done():
 	}
-	timeout := time.NewTimer(informerStopTimeout)
-	defer timeout.Stop()
 	select {
 	case <-exited:
-	case <-timeout.C:
+	case <-time.After(informerStopTimeout):
 	}
 }

@@ -4,33 +4,38 @@ package informers
 
 import (
 	"slices"
+	"sync"
 	"time"
 
-	"k8s.io/client-go/informers"
+	"k8s.io/apimachinery/pkg/util/wait"
+	appsinformers "k8s.io/client-go/informers/apps/v1"
+	batchinformers "k8s.io/client-go/informers/batch/v1"
+	coreinformers "k8s.io/client-go/informers/core/v1"
+	priorityinformers "k8s.io/client-go/informers/scheduling/v1"
+	schedulinginformers "k8s.io/client-go/informers/scheduling/v1beta1"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/tools/cache"
 )
 
-// KubeCaches provides the shared informers for built-in resources, restricted to the selected namespaces.
+// KubeCaches provides the shared informers for built-in resources, restricted to the selected namespaces. It is safe for
+// concurrent use.
+//
+// It does not use client-go's SharedInformerFactory, which links an informer and a lister for every Kubernetes resource.
 type KubeCaches struct {
 	client     kubernetes.Interface
 	resync     time.Duration
 	namespaces []string // empty: all
-	whole      informers.SharedInformerFactory
-	each       map[string]informers.SharedInformerFactory // by namespace
+	running    sync.WaitGroup
+
+	mu        sync.Mutex
+	informers map[string]cache.SharedIndexInformer // by resource
+	unstarted []cache.SharedIndexInformer
 }
 
 // NewKubeCaches returns caches for the given namespaces, or for all if there are none. Only informers that are
 // requested before Start run.
 func NewKubeCaches(client kubernetes.Interface, resync time.Duration, namespaces []string) *KubeCaches {
-	k := &KubeCaches{
-		client: client, resync: resync, namespaces: slices.Clone(namespaces),
-		whole: informers.NewSharedInformerFactory(client, resync), each: map[string]informers.SharedInformerFactory{},
-	}
-	for _, namespace := range namespaces {
-		k.each[namespace] = informers.NewSharedInformerFactoryWithOptions(client, resync, informers.WithNamespace(namespace))
-	}
-	return k
+	return &KubeCaches{client: client, resync: resync, namespaces: slices.Clone(namespaces), informers: map[string]cache.SharedIndexInformer{}}
 }
 
 // Unshared returns caches of the same namespaces that share nothing with k.
@@ -38,84 +43,76 @@ func (k *KubeCaches) Unshared() *KubeCaches { return NewKubeCaches(k.client, k.r
 
 // Start runs the requested informers until stop is closed. It does not block.
 func (k *KubeCaches) Start(stop <-chan struct{}) {
-	k.whole.Start(stop)
-	for _, factory := range k.each {
-		factory.Start(stop)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for _, informer := range k.unstarted {
+		k.running.Go(func() { Follow(wait.ContextForChannel(stop), informer) })
 	}
+	k.unstarted = nil
 }
 
 // Shutdown waits up to informerStopTimeout for the informers to exit. Close stop first.
-func (k *KubeCaches) Shutdown() {
-	stopped := make(chan struct{})
-	close(stopped)
-	waitWithStopTimeout(stopped, func() {
-		k.whole.Shutdown()
-		for _, factory := range k.each {
-			factory.Shutdown()
-		}
-	})
+func (k *KubeCaches) Shutdown() { k.running.Wait() }
+
+// shared returns the informer of a resource, which it creates on first use.
+func (k *KubeCaches) shared(resource string, create func() cache.SharedIndexInformer) cache.SharedIndexInformer {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.informers[resource] == nil {
+		k.informers[resource] = create()
+		k.unstarted = append(k.unstarted, k.informers[resource])
+	}
+	return k.informers[resource]
 }
 
-// follow returns the informer of one resource for the selected namespaces.
-func (k *KubeCaches) follow(kind func(informers.SharedInformerFactory) cache.SharedIndexInformer) cache.SharedIndexInformer {
-	return InNamespaces(k.namespaces, func(namespace string) cache.SharedIndexInformer {
-		if factory := k.each[namespace]; factory != nil {
-			return kind(factory)
-		}
-		return kind(k.whole)
+type newInformerFunc func(client kubernetes.Interface, namespace string, resync time.Duration, indexers cache.Indexers) cache.SharedIndexInformer
+
+func (k *KubeCaches) namespaced(resource string, create newInformerFunc) cache.SharedIndexInformer {
+	return k.shared(resource, func() cache.SharedIndexInformer {
+		return InNamespaces(k.namespaces, func(namespace string) cache.SharedIndexInformer {
+			return create(k.client, namespace, k.resync, cache.Indexers{})
+		})
 	})
 }
 
 // Pods returns the shared informer for Pods.
 func (k *KubeCaches) Pods() cache.SharedIndexInformer {
-	return k.follow(func(f informers.SharedInformerFactory) cache.SharedIndexInformer {
-		return f.Core().V1().Pods().Informer()
-	})
+	return k.namespaced("pods", coreinformers.NewPodInformer)
 }
 
 // Jobs returns the shared informer for Jobs.
 func (k *KubeCaches) Jobs() cache.SharedIndexInformer {
-	return k.follow(func(f informers.SharedInformerFactory) cache.SharedIndexInformer {
-		return f.Batch().V1().Jobs().Informer()
-	})
+	return k.namespaced("jobs", batchinformers.NewJobInformer)
 }
 
 // CronJobs returns the shared informer for CronJobs.
 func (k *KubeCaches) CronJobs() cache.SharedIndexInformer {
-	return k.follow(func(f informers.SharedInformerFactory) cache.SharedIndexInformer {
-		return f.Batch().V1().CronJobs().Informer()
-	})
+	return k.namespaced("cronjobs", batchinformers.NewCronJobInformer)
 }
 
 // Workloads returns the shared informer for Workloads.
 func (k *KubeCaches) Workloads() cache.SharedIndexInformer {
-	return k.follow(func(f informers.SharedInformerFactory) cache.SharedIndexInformer {
-		return f.Scheduling().V1beta1().Workloads().Informer()
-	})
+	return k.namespaced("workloads", schedulinginformers.NewWorkloadInformer)
 }
 
 // PodGroups returns the shared informer for PodGroups.
 func (k *KubeCaches) PodGroups() cache.SharedIndexInformer {
-	return k.follow(func(f informers.SharedInformerFactory) cache.SharedIndexInformer {
-		return f.Scheduling().V1beta1().PodGroups().Informer()
-	})
+	return k.namespaced("podgroups", schedulinginformers.NewPodGroupInformer)
 }
 
 // ReplicaSets returns the shared informer for ReplicaSets.
 func (k *KubeCaches) ReplicaSets() cache.SharedIndexInformer {
-	return k.follow(func(f informers.SharedInformerFactory) cache.SharedIndexInformer {
-		return f.Apps().V1().ReplicaSets().Informer()
-	})
+	return k.namespaced("replicasets", appsinformers.NewReplicaSetInformer)
 }
 
 // StatefulSets returns the shared informer for StatefulSets.
 func (k *KubeCaches) StatefulSets() cache.SharedIndexInformer {
-	return k.follow(func(f informers.SharedInformerFactory) cache.SharedIndexInformer {
-		return f.Apps().V1().StatefulSets().Informer()
-	})
+	return k.namespaced("statefulsets", appsinformers.NewStatefulSetInformer)
 }
 
 // PriorityClasses returns the shared informer for PriorityClasses.
 func (k *KubeCaches) PriorityClasses() cache.SharedIndexInformer {
-	return k.whole.Scheduling().V1().PriorityClasses().Informer()
+	return k.shared("priorityclasses", func() cache.SharedIndexInformer {
+		return priorityinformers.NewPriorityClassInformer(k.client, k.resync, nil)
+	})
 }

@@ -53,6 +53,11 @@ func (o *Overlay[T]) Newest(cached T) T {
 func (o *Overlay[T]) IsOwnWrite(object T) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	var none T
+	if o.object != none && o.object.GetResourceVersion() == object.GetResourceVersion() {
+		// Share the cache's copy. Dropping ours would be wrong: a running sync may have read the cache before this event.
+		o.object = object
+	}
 	return o.written != "" && o.written == object.GetResourceVersion()
 }
 

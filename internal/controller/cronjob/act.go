@@ -74,9 +74,8 @@ func (s *cronSync[C, J]) prune(ctx context.Context, p *cronjob.Plan, out *cronjo
 		p.Prune = nil
 		s.c.invalidate(s.key, reconcile.Low)
 	}
-	for _, d := range p.Prune {
-		out.Prune = append(out.Prune, s.delete(ctx, d))
-	}
+	out.Prune = make([]error, len(p.Prune))
+	s.c.slots.Each(s.cron.GetNamespace(), len(p.Prune), func(i int) { out.Prune[i] = s.delete(ctx, p.Prune[i]) })
 }
 
 func classify(err error) cronjob.ErrorClass {

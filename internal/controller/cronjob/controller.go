@@ -64,6 +64,7 @@ type Controller[C, J apiObject] struct {
 
 	runner *reconcile.Runner
 	queue  *reconcile.FairQueue
+	slots  *reconcile.Slots // for pruning
 	alarms *alarms
 	states reconcile.States[string, cronState[C]]
 	zones  zones
@@ -103,6 +104,7 @@ func newController[C, J apiObject](kind cronKind[C, J], cfg Config, api cronAPI[
 	c := &Controller[C, J]{
 		kind: kind, cfg: cfg, api: api, events: events, clock: clk, log: log,
 		runner: reconcile.NewRunner(log), queue: reconcile.NewFairQueue(kind.name, cfg.Workers, clk), alarms: newAlarms(),
+		slots: reconcile.NewSlots(cfg.Workers),
 	}
 	c.awake.Store(new(clk.Now()))
 	c.optedIn.Store(&sets.Set[string]{})

@@ -176,6 +176,7 @@ func (p *Plane) run(ctx context.Context, failed chan<- error) error {
 	defer maintenance.Wait()
 	defer cancel()
 	maintenance.Go(func() { maintainStore(ctx, &p.config, store.Server) })
+	maintenance.Go(func() { limitEvents(ctx, store.Server, p.config.Log) })
 	return p.serve(ctx, failed)
 }
 

@@ -4,14 +4,19 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
+	"strconv"
+	"syscall"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
 
 	"github.com/drover-dev/drover/test/bench/usage"
 )
@@ -34,16 +39,35 @@ func (b *bench) runSoak(ctx context.Context) (err error) {
 		if err := b.awaitPruning(ctx); err != nil {
 			return err
 		}
-		pid := b.cmd.Process.Pid
-		files, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", pid))
-		if err != nil {
+		if err := b.reportUsage(ctx, tenth*b.soak/10); err != nil {
 			return err
 		}
-		size := func(name string) int64 { return treeSize(filepath.Join(b.dir, "soak", name)) >> 20 }
-		b.row(fmt.Sprintf("%d runs", tenth*b.soak/10), "%.0f MiB resident, %d open files; MiB on disk: etcd %d, node %d, logs %d, archive %d",
-			usage.Resident(pid), len(files), size("etcd"), size("node"), size("logs"), size("archive"))
 	}
 	return b.print(os.Stdout)
+}
+
+var heapAndGoroutines = regexp.MustCompile(`(?ms)^go_gc_heap_live_bytes (\S+)$.*^go_goroutines (\d+)$`)
+
+func (b *bench) reportUsage(ctx context.Context, runs int) error {
+	pid, server := b.cmd.Process.Pid, b.client.Discovery().RESTClient()
+	resident := usage.Resident(pid)
+	files, filesErr := os.ReadDir(fmt.Sprintf("/proc/%d/fd", pid))
+	_, collectErr := server.Get().AbsPath("/debug/pprof/heap").Param("gc", "1").DoRaw(ctx)
+	metrics, metricsErr := server.Get().AbsPath("/metrics").DoRaw(ctx)
+	events, eventsErr := b.client.CoreV1().Events("").List(ctx, metav1.ListOptions{Limit: 1})
+	if err := errors.Join(filesErr, collectErr, metricsErr, eventsErr); err != nil {
+		return err
+	}
+	values := heapAndGoroutines.FindStringSubmatch(string(metrics))
+	if values == nil {
+		return errors.New("the server does not report its heap and goroutines")
+	}
+	heap, err := strconv.ParseFloat(values[1], 64)
+	size := func(name string) float64 { return float64(diskUsage(filepath.Join(b.dir, "soak", name))) / (1 << 20) }
+	b.row(fmt.Sprintf("%d runs", runs),
+		"%.0f MiB resident, %.0f MiB live heap, %s goroutines, %d open files, %d events; MiB on disk: etcd %.0f, node %.1f, logs %.1f, archive %.1f",
+		resident, heap/(1<<20), values[2], len(files), 1+ptr.Deref(events.RemainingItemCount, 0), size("etcd"), size("node"), size("logs"), size("archive"))
+	return err
 }
 
 // awaitPruning waits until only the pods within the history limit are left.
@@ -70,11 +94,11 @@ func (b *bench) owned(j *batchv1.Job) *batchv1.Job {
 	return j
 }
 
-// treeSize ignores errors, because files come and go.
-func treeSize(dir string) (bytes int64) {
+// diskUsage counts allocated blocks, those of directories included. It ignores errors, because files come and go.
+func diskUsage(dir string) (bytes int64) {
 	_ = filepath.Walk(dir, func(_ string, info fs.FileInfo, err error) error {
-		if err == nil && info.Mode().IsRegular() {
-			bytes += info.Size()
+		if err == nil {
+			bytes += 512 * info.Sys().(*syscall.Stat_t).Blocks
 		}
 		return nil
 	})

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/drover-dev/drover/internal/archive"
 )
 
@@ -34,18 +36,24 @@ func (ix *Index) Overview(ctx context.Context, f Filter) (*Overview, error) {
 	for _, r := range runs {
 		o.Counts[r.State]++
 	}
+	// Ranking the lanes scans the archive, and takes about as long as the counts and problems together.
+	var lanes *laneRanking
+	var queries errgroup.Group
+	queries.Go(func() (err error) {
+		lanes, err = ix.rankLanes(ctx, o.Now, s.crons, runs, f)
+		return err
+	})
 	counts, err := ix.archivedCounts(ctx, f.deletedRuns())
-	if err != nil {
-		return nil, err
-	}
 	for outcome, n := range counts {
 		o.Counts[State(outcome)] += n
 	}
-	if o.Problems, err = ix.problems(ctx, runs, f); err != nil {
+	if err == nil {
+		o.Problems, err = ix.problems(ctx, runs, f)
+	}
+	if err := cmp.Or(queries.Wait(), err); err != nil {
 		return nil, err
 	}
-	f.Since = o.Now.Add(-laneReach)
-	return o, ix.addLanes(ctx, o, s.crons, slices.DeleteFunc(runs, func(r *Run) bool { return !f.Matches(r) }), f)
+	return o, ix.addLanes(ctx, o, lanes)
 }
 
 func (ix *Index) problems(ctx context.Context, runs []*Run, f Filter) ([]Problem, error) {
@@ -86,41 +94,56 @@ func (ix *Index) problems(ctx context.Context, runs []*Run, f Filter) ([]Problem
 	return problems, nil
 }
 
-// addLanes adds the lanes with problems, then those with the latest runs, then CronJobs that have only upcoming runs.
-func (ix *Index) addLanes(ctx context.Context, o *Overview, crons []*cronFacts, runs []*Run, f Filter) error {
-	rank := map[Ref]int64{}
-	raise := func(r *Run) { rank[r.series()] = max(rank[r.series()], r.Start.Unix()) }
-	cronOf := map[Ref]*cronFacts{}
+// laneRanking holds the candidates for the lanes of the timeline, by series.
+type laneRanking struct {
+	rank     map[Ref]int64 // highest first
+	crons    map[Ref]*cronFacts
+	live     map[Ref][]*Run
+	archived archive.Filter
+	total    int // an upper bound if the archive has more series than were read
+}
+
+// rankLanes puts the series with the latest runs first, then CronJobs that have only upcoming runs.
+func (ix *Index) rankLanes(ctx context.Context, now time.Time, crons []*cronFacts, runs []*Run, f Filter) (*laneRanking, error) {
+	f.Since = now.Add(-laneReach)
+	l := &laneRanking{rank: map[Ref]int64{}, crons: map[Ref]*cronFacts{}, live: map[Ref][]*Run{}, archived: f.deletedRuns()}
+	raise := func(r *Run) { l.rank[r.series()] = max(l.rank[r.series()], r.Start.Unix()) }
 	for _, c := range crons {
-		if next := c.next(o.Now); f.matchesRef(c.ref) && !next.IsZero() && next.Sub(o.Now) <= laneReach {
-			cronOf[c.ref], rank[c.ref] = c, -next.Unix()
+		if next := c.next(now); f.matchesRef(c.ref) && !next.IsZero() && next.Sub(now) <= laneReach {
+			l.crons[c.ref], l.rank[c.ref] = c, -next.Unix()
 		}
 	}
 	for _, r := range runs {
-		raise(r)
+		if f.Matches(r) {
+			raise(r)
+			l.live[r.series()] = append(l.live[r.series()], r)
+		}
 	}
-	filter := f.deletedRuns()
-	filter.Limit = len(rank) + maxLanes
+	filter := l.archived
+	filter.Limit = len(l.rank) + maxLanes
 	groups, total, err := ix.archivedGroups(ctx, filter)
-	if err != nil {
-		return err
-	}
 	for i := range groups {
 		raise(new(archivedRun(&groups[i].Run)))
 	}
+	l.total = len(l.rank) + total - len(groups)
+	return l, err
+}
+
+// addLanes adds the lanes with problems, then the others by rank.
+func (ix *Index) addLanes(ctx context.Context, o *Overview, l *laneRanking) error {
 	for i := range o.Problems {
-		if series := o.Problems[i].series(); rank[series] != 0 {
-			rank[series] = math.MaxInt64 - int64(i)
+		if series := o.Problems[i].series(); l.rank[series] != 0 {
+			l.rank[series] = math.MaxInt64 - int64(i)
 		}
 	}
-	o.Lanes, o.AllLanes = []Lane{}, len(rank)+total-len(groups) // an upper bound if the limit cut groups off
-	order := slices.SortedFunc(maps.Keys(rank), func(a, b Ref) int { return cmp.Or(cmp.Compare(rank[b], rank[a]), compareRefs(a, b)) })
+	o.Lanes, o.AllLanes = []Lane{}, l.total
+	order := slices.SortedFunc(maps.Keys(l.rank), func(a, b Ref) int { return cmp.Or(cmp.Compare(l.rank[b], l.rank[a]), compareRefs(a, b)) })
 	for _, series := range page(order, 0, maxLanes) {
-		archived, err := ix.timeline(ctx, inSeries(f.deletedRuns(), series))
+		archived, err := ix.timeline(ctx, inSeries(l.archived, series))
 		if err != nil {
 			return err
 		}
-		all := slices.Concat(runsOf(series, runs), archived, upcoming(cronOf[series], o.Now))
+		all := slices.Concat(runsOf(series, l.live[series]), archived, upcoming(l.crons[series], o.Now))
 		o.Lanes = append(o.Lanes, Lane{Ref: series, Runs: worstPerInterval(all)})
 	}
 	return nil

@@ -3,6 +3,8 @@
 package informers
 
 import (
+	"maps"
+	"slices"
 	"sync"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -29,7 +31,10 @@ func (s *CacheTransformer) Pod(obj any) (any, error) {
 	if !ok {
 		return obj, nil
 	}
-	s.meta(&p.ObjectMeta)
+	p.ManagedFields, p.GenerateName = nil, ""
+	if len(p.Spec.Containers) > 0 { // a watch list transforms each pod twice
+		s.internMetadata(&p.ObjectMeta)
+	}
 	p.TypeMeta = metav1.TypeMeta{}
 	spec := s.keepSchedulingFields(p)
 	if owner := metav1.GetControllerOfNoCopy(p); owner != nil && owner.Kind != "Job" {
@@ -67,13 +72,13 @@ func (s *CacheTransformer) Job(obj any) (any, error) {
 	j.ManagedFields = nil
 	if job.Finished(j) != nil {
 		j.Spec.Template = corev1.PodTemplateSpec{}
+	} else if maps.Equal(j.Labels, j.Spec.Template.Labels) { // the API server's default
+		j.Spec.Template.Labels = j.Labels
 	}
 	return j, nil
 }
 
-func (s *CacheTransformer) meta(m *metav1.ObjectMeta) {
-	m.ManagedFields = nil
-	m.GenerateName = ""
+func (s *CacheTransformer) internMetadata(m *metav1.ObjectMeta) {
 	m.Namespace = s.texts.one(m.Namespace)
 	for k, v := range m.Labels {
 		m.Labels[s.texts.one(k)] = s.texts.one(v)
@@ -132,7 +137,9 @@ func (s *CacheTransformer) conditions(conditions []corev1.PodCondition, onlyRead
 		}
 		kept = append(kept, slim)
 	}
-	clear(conditions[len(kept):])
+	if len(kept) < len(conditions) {
+		return slices.Clone(kept) // frees the rest
+	}
 	return kept
 }
 

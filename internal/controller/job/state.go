@@ -79,7 +79,9 @@ func (s *jobState) expected(uid types.UID) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	known := s.created[uid]
-	delete(s.created, uid)
+	if delete(s.created, uid); len(s.created) == 0 {
+		s.created = nil // an empty map keeps its buckets
+	}
 	return known
 }
 

@@ -24,3 +24,12 @@ func TestOverlayHoldsAWriteUntilTheCacheHasIt(t *testing.T) {
 		t.Error("want only version 10 to be an own write")
 	}
 }
+
+func TestOverlayStillHidesAStaleReadAfterTheWatchEvent(t *testing.T) {
+	var o Overlay[*metav1.ObjectMeta]
+	o.RecordWrite(&metav1.ObjectMeta{ResourceVersion: "10"})
+	cached := &metav1.ObjectMeta{ResourceVersion: "10"}
+	if !o.IsOwnWrite(cached) || o.Newest(&metav1.ObjectMeta{ResourceVersion: "9"}) != cached {
+		t.Error("want the cache's copy of the write")
+	}
+}

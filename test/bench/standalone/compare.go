@@ -14,18 +14,25 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/wait"
+	"k8s.io/utils/ptr"
 )
 
 // settleTime lets a new cluster finish its background startup work before it is measured.
 const settleTime = 2 * time.Second
+
+// eventsPerJob counts SuccessfulCreate, Scheduled and Completed.
+const eventsPerJob = 3
 
 // side is one configuration of a comparison, with one sample per round.
 type side struct {
 	name, binary string
 	flags        []string
 
-	rates, cpuMillis []float64
-	writes           string // of the last round
+	rates, ratesWithEvents, cpuMillis []float64
+	writes                            string // of the last round
 }
 
 // compare measures throughput in alternating runs, each on a new cluster.
@@ -43,8 +50,8 @@ func (b *bench) compare(ctx context.Context) error {
 		}
 	}
 	for _, s := range sides {
-		b.row(fmt.Sprintf("%d concurrent Jobs, %s", b.many, s.name), "%.0f Jobs/s, of %.0f; per Job: %.1f ms of server CPU, %s",
-			median(s.rates), s.rates, median(s.cpuMillis), s.writes)
+		b.row(fmt.Sprintf("%d concurrent Jobs, %s", b.many, s.name), "until Complete: %.0f Jobs/s, of %.0f, %s; until the last event: %.0f Jobs/s, %.1f ms of server CPU per Job",
+			median(s.rates), s.rates, s.writes, median(s.ratesWithEvents), median(s.cpuMillis))
 	}
 	return b.print(os.Stdout)
 }
@@ -69,15 +76,20 @@ func (b *bench) measure(ctx context.Context, s *side, dir string) error {
 		return err
 	}
 	s.rates = append(s.rates, n/time.Since(begin).Seconds())
-	s.cpuMillis = append(s.cpuMillis, float64((b.cpu()-cpu).Milliseconds())/n)
 	after, err := b.countWrites(ctx)
+	err = errors.Join(err, wait.PollUntilContextTimeout(ctx, 100*time.Millisecond, time.Minute, true, func(ctx context.Context) (bool, error) {
+		events, err := b.countEvents(ctx)
+		return events >= eventsPerJob*b.many, err
+	}))
+	s.ratesWithEvents = append(s.ratesWithEvents, n/time.Since(begin).Seconds())
+	s.cpuMillis = append(s.cpuMillis, float64((b.cpu()-cpu).Milliseconds())/n)
 	var writes []string
 	for _, resource := range slices.Sorted(maps.Keys(after)) {
 		if perJob := (after[resource] - before[resource]) / n; perJob >= 0.05 {
 			writes = append(writes, fmt.Sprintf("%.1f %s", perJob, resource))
 		}
 	}
-	s.writes = "writes to " + strings.Join(writes, ", ")
+	s.writes = "writes per Job: " + strings.Join(writes, ", ")
 	return err
 }
 
@@ -93,6 +105,14 @@ func (b *bench) countWrites(ctx context.Context) (map[string]float64, error) {
 		err = errors.Join(err, parseErr)
 	}
 	return counts, err
+}
+
+func (b *bench) countEvents(ctx context.Context) (int, error) {
+	page, err := b.client.CoreV1().Events(namespace).List(ctx, metav1.ListOptions{Limit: 1})
+	if err != nil {
+		return 0, err
+	}
+	return len(page.Items) + int(ptr.Deref(page.RemainingItemCount, 0)), nil
 }
 
 func median(samples []float64) float64 { return slices.Sorted(slices.Values(samples))[len(samples)/2] }

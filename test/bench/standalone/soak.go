@@ -16,7 +16,6 @@ import (
 
 	batchv1 "k8s.io/api/batch/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 
 	"github.com/drover-dev/drover/test/bench/usage"
 )
@@ -54,7 +53,7 @@ func (b *bench) reportUsage(ctx context.Context, runs int) error {
 	files, filesErr := os.ReadDir(fmt.Sprintf("/proc/%d/fd", pid))
 	_, collectErr := server.Get().AbsPath("/debug/pprof/heap").Param("gc", "1").DoRaw(ctx)
 	metrics, metricsErr := server.Get().AbsPath("/metrics").DoRaw(ctx)
-	events, eventsErr := b.client.CoreV1().Events("").List(ctx, metav1.ListOptions{Limit: 1})
+	events, eventsErr := b.countEvents(ctx)
 	if err := errors.Join(filesErr, collectErr, metricsErr, eventsErr); err != nil {
 		return err
 	}
@@ -66,7 +65,7 @@ func (b *bench) reportUsage(ctx context.Context, runs int) error {
 	size := func(name string) float64 { return float64(diskUsage(filepath.Join(b.dir, "soak", name))) / (1 << 20) }
 	b.row(fmt.Sprintf("%d runs", runs),
 		"%.0f MiB resident, %.0f MiB live heap, %s goroutines, %d open files, %d events; MiB on disk: etcd %.0f, node %.1f, logs %.1f, archive %.1f",
-		resident, heap/(1<<20), values[2], len(files), 1+ptr.Deref(events.RemainingItemCount, 0), size("etcd"), size("node"), size("logs"), size("archive"))
+		resident, heap/(1<<20), values[2], len(files), events, size("etcd"), size("node"), size("logs"), size("archive"))
 	return err
 }
 

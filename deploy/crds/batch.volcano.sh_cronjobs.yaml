@@ -21,7 +21,7 @@ spec:
   - name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: CronJob makes Jobs at the times of a schedule.
+        description: CronJob creates Volcano Jobs on a schedule.
         properties:
           apiVersion:
             description: |-
@@ -41,11 +41,12 @@ spec:
           metadata:
             type: object
           spec:
-            description: When, and what.
+            description: Schedule and template of the Jobs.
             properties:
               concurrencyPolicy:
                 default: Allow
-                description: What to do while an earlier Job goes on.
+                description: How to treat a scheduled run while an earlier Job is
+                  active.
                 enum:
                 - Allow
                 - Forbid
@@ -53,12 +54,12 @@ spec:
                 type: string
               failedJobsHistoryLimit:
                 default: 1
-                description: How many failed Jobs are kept.
+                description: Number of failed Jobs to retain.
                 format: int32
                 minimum: 0
                 type: integer
               jobTemplate:
-                description: The Job to make.
+                description: Template of the Jobs to create.
                 properties:
                   metadata:
                     description: Labels and annotations of the Jobs.
@@ -81,20 +82,19 @@ spec:
                         type: string
                     type: object
                   spec:
-                    description: Their spec.
+                    description: Spec of the Jobs.
                     properties:
                       maxRetry:
                         default: 3
-                        description: 'The Job fails with this restart: 3 allows two
-                          restarts, and the third ends it. Resuming counts as well.
-                          0 means 3.'
+                        description: 'Retry count at which the Job fails: 3 allows
+                          two restarts. Resuming also counts as a retry. 0 means 3.'
                         format: int32
                         minimum: 0
                         type: integer
                       minAvailable:
                         description: |-
-                          How many pods must be there together before the Job counts as running; they are scheduled all or none. 0 means the sum of
-                          the tasks' minAvailable. It can be changed later.
+                          Minimum number of pods for the Job to be Running. They are scheduled as a gang. 0 means the sum of the tasks'
+                          minAvailable. Mutable.
                         format: int32
                         minimum: 0
                         type: integer
@@ -105,20 +105,22 @@ spec:
                         minimum: 1
                         type: integer
                       networkTopology:
-                        description: How close to each other the pods must be placed.
+                        description: Network topology constraints for scheduling the
+                          pods.
                         properties:
                           highestTierAllowed:
-                            description: The highest tier of the network that the
-                              pods may be spread over.
+                            description: Highest network tier that the pods may span.
                             minimum: 0
                             type: integer
                           highestTierName:
-                            description: The same, by the name of the tier.
+                            description: Name of the highest network tier that the
+                              pods may span.
                             maxLength: 253
                             type: string
                           mode:
                             default: hard
-                            description: Whether that is a condition or a wish.
+                            description: Whether the constraint is required (hard)
+                              or preferred (soft).
                             enum:
                             - hard
                             - soft
@@ -137,18 +139,18 @@ spec:
                           command line flags.
                         type: object
                       policies:
-                        description: What to do on which event. The policies of a
-                          task come before these.
+                        description: Lifecycle policies. A task's own policies take
+                          precedence.
                         items:
-                          description: LifecyclePolicy says what to do on an event,
-                            or when a container ends with an exit code. Both exclude
-                            each other.
+                          description: LifecyclePolicy maps events or a container
+                            exit code to an action. Events and the exit code are mutually
+                            exclusive.
                           properties:
                             action:
-                              description: What to do.
+                              description: Action to take.
                               type: string
                             event:
-                              description: On which event.
+                              description: Event that triggers the action.
                               enum:
                               - '*'
                               - PodPending
@@ -163,11 +165,11 @@ spec:
                               - TaskFailed
                               type: string
                             events:
-                              description: On which events; the one above is added
-                                to them.
+                              description: Events that trigger the action, in addition
+                                to event.
                               items:
-                                description: Event is something that happens to a
-                                  pod, a task or a Job.
+                                description: Event is a change of a pod, task or Job
+                                  that can trigger a policy.
                                 enum:
                                 - '*'
                                 - PodPending
@@ -183,14 +185,13 @@ spec:
                                 type: string
                               type: array
                             exitCode:
-                              description: On which exit code of a container of a
-                                failed pod; never 0.
+                              description: Exit code of a failed pod's container that
+                                triggers the action. Must not be 0.
                               format: int32
                               type: integer
                             timeout:
-                              description: How long to wait before the action is carried
-                                out, if what has caused it still holds then. PodPending
-                                needs it.
+                              description: Delay before the action is taken, provided
+                                that its cause persists. Required for PodPending.
                               type: string
                           type: object
                           x-kubernetes-validations:
@@ -203,7 +204,7 @@ spec:
                         type: array
                       priorityClassName:
                         description: Priority class of the Job's PodGroup, and of
-                          pods whose template names none. It can be changed later.
+                          pods whose template sets none. Mutable.
                         maxLength: 253
                         pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                         type: string
@@ -214,27 +215,28 @@ spec:
                         pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                         type: string
                       runningEstimate:
-                        description: How long the Job is expected to run. For schedulers;
-                          nothing here depends on it.
+                        description: Expected running time, as a hint for schedulers.
+                          Drover ignores it.
                         type: string
                       schedulerName:
-                        description: Scheduler of the pods whose template names none.
-                          Admission fills in "volcano".
+                        description: Scheduler of the pods whose template sets none.
+                          Defaults to "volcano".
                         maxLength: 63
                         type: string
                       tasks:
-                        description: The tasks, each a number of pods from one template.
+                        description: Tasks of the Job. Each is a set of pods with
+                          one template.
                         items:
-                          description: TaskSpec is a number of pods from one template,
-                            with indexes from 0.
+                          description: TaskSpec describes a set of pods with one template,
+                            indexed from 0.
                           properties:
                             dependsOn:
-                              description: Tasks that must be ready before the pods
-                                of this one are made.
+                              description: Tasks that must be ready before this task's
+                                pods are created.
                               properties:
                                 iteration:
-                                  description: '"any": one of them suffices; otherwise
-                                    all.'
+                                  description: With "any", one ready task is enough.
+                                    Otherwise all must be ready.
                                   type: string
                                 name:
                                   description: Names of tasks.
@@ -243,21 +245,21 @@ spec:
                                   type: array
                               type: object
                             maxRetry:
-                              description: |-
-                                The event TaskFailed is raised when the containers of the task's pods were restarted so often, all together. 0 means 3,
-                                -1 never.
+                              description: Total number of container restarts in this
+                                task that raises the TaskFailed event. 0 means 3,
+                                and -1 means never.
                               format: int32
                               minimum: 0
                               type: integer
                             minAvailable:
-                              description: How many of them the Job needs; without
-                                it, all. It can be changed later.
+                              description: Minimum number of this task's pods that
+                                the Job needs. Defaults to replicas. Mutable.
                               format: int32
                               minimum: 0
                               type: integer
                             name:
-                              description: Name, unique in the Job. Without one, "default"
-                                and the position of the task.
+                              description: Name of the task, unique in the Job. Defaults
+                                to "default" followed by the task's position.
                               maxLength: 63
                               pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                               type: string
@@ -267,28 +269,29 @@ spec:
                               properties:
                                 minPartitions:
                                   default: 0
-                                  description: How many partitions the Job needs;
-                                    0 means all pods of the task.
+                                  description: Minimum number of partitions that the
+                                    Job needs. 0 means all pods of the task.
                                   format: int32
                                   minimum: 0
                                   type: integer
                                 networkTopology:
-                                  description: How close to each other the pods of
-                                    one partition must be placed.
+                                  description: Network topology constraints for the
+                                    pods of one partition.
                                   properties:
                                     highestTierAllowed:
-                                      description: The highest tier of the network
-                                        that the pods may be spread over.
+                                      description: Highest network tier that the pods
+                                        may span.
                                       minimum: 0
                                       type: integer
                                     highestTierName:
-                                      description: The same, by the name of the tier.
+                                      description: Name of the highest network tier
+                                        that the pods may span.
                                       maxLength: 253
                                       type: string
                                     mode:
                                       default: hard
-                                      description: Whether that is a condition or
-                                        a wish.
+                                      description: Whether the constraint is required
+                                        (hard) or preferred (soft).
                                       enum:
                                       - hard
                                       - soft
@@ -299,12 +302,12 @@ spec:
                                       and 'highestTierName' in networkTopology simultaneously
                                     rule: '!(has(self.highestTierAllowed) && has(self.highestTierName))'
                                 partitionSize:
-                                  description: How many pods each has.
+                                  description: Number of pods in each partition.
                                   format: int32
                                   minimum: 1
                                   type: integer
                                 totalPartitions:
-                                  description: How many partitions.
+                                  description: Number of partitions.
                                   format: int32
                                   minimum: 1
                                   type: integer
@@ -313,18 +316,18 @@ spec:
                               - totalPartitions
                               type: object
                             policies:
-                              description: What to do on events of this task; asked
-                                before the policies of the Job.
+                              description: Lifecycle policies of this task, which
+                                take precedence over those of the Job.
                               items:
-                                description: LifecyclePolicy says what to do on an
-                                  event, or when a container ends with an exit code.
-                                  Both exclude each other.
+                                description: LifecyclePolicy maps events or a container
+                                  exit code to an action. Events and the exit code
+                                  are mutually exclusive.
                                 properties:
                                   action:
-                                    description: What to do.
+                                    description: Action to take.
                                     type: string
                                   event:
-                                    description: On which event.
+                                    description: Event that triggers the action.
                                     enum:
                                     - '*'
                                     - PodPending
@@ -339,11 +342,11 @@ spec:
                                     - TaskFailed
                                     type: string
                                   events:
-                                    description: On which events; the one above is
-                                      added to them.
+                                    description: Events that trigger the action, in
+                                      addition to event.
                                     items:
-                                      description: Event is something that happens
-                                        to a pod, a task or a Job.
+                                      description: Event is a change of a pod, task
+                                        or Job that can trigger a policy.
                                       enum:
                                       - '*'
                                       - PodPending
@@ -359,14 +362,14 @@ spec:
                                       type: string
                                     type: array
                                   exitCode:
-                                    description: On which exit code of a container
-                                      of a failed pod; never 0.
+                                    description: Exit code of a failed pod's container
+                                      that triggers the action. Must not be 0.
                                     format: int32
                                     type: integer
                                   timeout:
-                                    description: How long to wait before the action
-                                      is carried out, if what has caused it still
-                                      holds then. PodPending needs it.
+                                    description: Delay before the action is taken,
+                                      provided that its cause persists. Required for
+                                      PodPending.
                                     type: string
                                 type: object
                                 x-kubernetes-validations:
@@ -379,7 +382,7 @@ spec:
                                   rule: '!has(self.exitCode) || self.exitCode != 0'
                               type: array
                             replicas:
-                              description: How many pods. It can be changed later.
+                              description: Number of pods. Mutable.
                               format: int32
                               minimum: 0
                               type: integer
@@ -388,7 +391,7 @@ spec:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                             topologyPolicy:
-                              description: How CPUs are to be aligned with NUMA nodes.
+                              description: Policy for aligning CPUs with NUMA nodes.
                               enum:
                               - none
                               - best-effort
@@ -399,19 +402,21 @@ spec:
                         minItems: 1
                         type: array
                       ttlSecondsAfterFinished:
-                        description: How many seconds a Job that has ended is kept.
-                          Without it, until somebody deletes it.
+                        description: Seconds after which a finished Job is deleted.
+                          By default it is kept.
                         format: int32
                         minimum: 0
                         type: integer
                       volumes:
-                        description: Volumes that every container of every task gets.
+                        description: Volumes to mount in every container of every
+                          task.
                         items:
                           description: VolumeSpec is a claim that every container
                             of a Job mounts.
                           properties:
                             mountPath:
-                              description: Where; no colon.
+                              description: Path at which the volume is mounted. Must
+                                not contain a colon.
                               minLength: 1
                               pattern: ^[^:]*$
                               type: string
@@ -504,9 +509,8 @@ spec:
                                   type: string
                               type: object
                             volumeClaimName:
-                              description: A claim that is there already. The name
-                                of the claim that is made from volumeClaim is noted
-                                here.
+                              description: Name of an existing PersistentVolumeClaim.
+                                The controller sets it when it creates one from volumeClaim.
                               maxLength: 253
                               type: string
                           required:
@@ -519,36 +523,37 @@ spec:
                     type: object
                 type: object
               schedule:
-                description: Five fields, or a macro such as @hourly.
+                description: 'Schedule in cron format: five fields, or a macro such
+                  as @hourly.'
                 type: string
               startingDeadlineSeconds:
-                description: How late a Job may be made, in seconds; without it, any
-                  time.
+                description: Deadline in seconds for starting a Job after its scheduled
+                  time. By default there is none.
                 format: int64
                 minimum: 0
                 type: integer
               successfulJobsHistoryLimit:
                 default: 3
-                description: How many completed Jobs are kept.
+                description: Number of completed Jobs to retain.
                 format: int32
                 minimum: 0
                 type: integer
               suspend:
                 default: false
-                description: Makes no Jobs while it is set.
+                description: If true, no new Jobs are created.
                 type: boolean
               timeZone:
-                description: Time zone of the schedule; without it, that of the controller.
+                description: Time zone of the schedule. Defaults to that of the controller.
                 type: string
             required:
             - jobTemplate
             - schedule
             type: object
           status:
-            description: What has become of it; written by the controller.
+            description: Current status, written by the controller.
             properties:
               active:
-                description: Jobs that go on.
+                description: Active Jobs.
                 items:
                   description: ObjectReference contains enough information to let
                     you inspect or modify the referred object.
@@ -596,11 +601,11 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               lastScheduleTime:
-                description: The last time for which a Job was made.
+                description: Latest scheduled time for which a Job was created.
                 format: date-time
                 type: string
               lastSuccessfulTime:
-                description: When a Job was last completed.
+                description: Time at which a Job last completed.
                 format: date-time
                 type: string
             type: object

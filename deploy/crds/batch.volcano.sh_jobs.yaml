@@ -38,8 +38,8 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: Job is a set of tasks whose pods are started together, watched
-          together, and restarted or ended by policies.
+        description: Job is a set of tasks whose pods are scheduled as a gang, and
+          restarted or stopped by lifecycle policies.
         properties:
           apiVersion:
             description: |-
@@ -59,19 +59,19 @@ spec:
           metadata:
             type: object
           spec:
-            description: What is to run.
+            description: Desired behavior of the Job.
             properties:
               maxRetry:
                 default: 3
-                description: 'The Job fails with this restart: 3 allows two restarts,
-                  and the third ends it. Resuming counts as well. 0 means 3.'
+                description: 'Retry count at which the Job fails: 3 allows two restarts.
+                  Resuming also counts as a retry. 0 means 3.'
                 format: int32
                 minimum: 0
                 type: integer
               minAvailable:
                 description: |-
-                  How many pods must be there together before the Job counts as running; they are scheduled all or none. 0 means the sum of
-                  the tasks' minAvailable. It can be changed later.
+                  Minimum number of pods for the Job to be Running. They are scheduled as a gang. 0 means the sum of the tasks'
+                  minAvailable. Mutable.
                 format: int32
                 minimum: 0
                 type: integer
@@ -81,20 +81,21 @@ spec:
                 minimum: 1
                 type: integer
               networkTopology:
-                description: How close to each other the pods must be placed.
+                description: Network topology constraints for scheduling the pods.
                 properties:
                   highestTierAllowed:
-                    description: The highest tier of the network that the pods may
-                      be spread over.
+                    description: Highest network tier that the pods may span.
                     minimum: 0
                     type: integer
                   highestTierName:
-                    description: The same, by the name of the tier.
+                    description: Name of the highest network tier that the pods may
+                      span.
                     maxLength: 253
                     type: string
                   mode:
                     default: hard
-                    description: Whether that is a condition or a wish.
+                    description: Whether the constraint is required (hard) or preferred
+                      (soft).
                     enum:
                     - hard
                     - soft
@@ -113,17 +114,16 @@ spec:
                   line flags.
                 type: object
               policies:
-                description: What to do on which event. The policies of a task come
-                  before these.
+                description: Lifecycle policies. A task's own policies take precedence.
                 items:
-                  description: LifecyclePolicy says what to do on an event, or when
-                    a container ends with an exit code. Both exclude each other.
+                  description: LifecyclePolicy maps events or a container exit code
+                    to an action. Events and the exit code are mutually exclusive.
                   properties:
                     action:
-                      description: What to do.
+                      description: Action to take.
                       type: string
                     event:
-                      description: On which event.
+                      description: Event that triggers the action.
                       enum:
                       - '*'
                       - PodPending
@@ -138,10 +138,11 @@ spec:
                       - TaskFailed
                       type: string
                     events:
-                      description: On which events; the one above is added to them.
+                      description: Events that trigger the action, in addition to
+                        event.
                       items:
-                        description: Event is something that happens to a pod, a task
-                          or a Job.
+                        description: Event is a change of a pod, task or Job that
+                          can trigger a policy.
                         enum:
                         - '*'
                         - PodPending
@@ -157,13 +158,13 @@ spec:
                         type: string
                       type: array
                     exitCode:
-                      description: On which exit code of a container of a failed pod;
-                        never 0.
+                      description: Exit code of a failed pod's container that triggers
+                        the action. Must not be 0.
                       format: int32
                       type: integer
                     timeout:
-                      description: How long to wait before the action is carried out,
-                        if what has caused it still holds then. PodPending needs it.
+                      description: Delay before the action is taken, provided that
+                        its cause persists. Required for PodPending.
                       type: string
                   type: object
                   x-kubernetes-validations:
@@ -176,7 +177,7 @@ spec:
                 type: array
               priorityClassName:
                 description: Priority class of the Job's PodGroup, and of pods whose
-                  template names none. It can be changed later.
+                  template sets none. Mutable.
                 maxLength: 253
                 pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                 type: string
@@ -187,26 +188,27 @@ spec:
                 pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                 type: string
               runningEstimate:
-                description: How long the Job is expected to run. For schedulers;
-                  nothing here depends on it.
+                description: Expected running time, as a hint for schedulers. Drover
+                  ignores it.
                 type: string
               schedulerName:
-                description: Scheduler of the pods whose template names none. Admission
-                  fills in "volcano".
+                description: Scheduler of the pods whose template sets none. Defaults
+                  to "volcano".
                 maxLength: 63
                 type: string
               tasks:
-                description: The tasks, each a number of pods from one template.
+                description: Tasks of the Job. Each is a set of pods with one template.
                 items:
-                  description: TaskSpec is a number of pods from one template, with
-                    indexes from 0.
+                  description: TaskSpec describes a set of pods with one template,
+                    indexed from 0.
                   properties:
                     dependsOn:
-                      description: Tasks that must be ready before the pods of this
-                        one are made.
+                      description: Tasks that must be ready before this task's pods
+                        are created.
                       properties:
                         iteration:
-                          description: '"any": one of them suffices; otherwise all.'
+                          description: With "any", one ready task is enough. Otherwise
+                            all must be ready.
                           type: string
                         name:
                           description: Names of tasks.
@@ -215,21 +217,21 @@ spec:
                           type: array
                       type: object
                     maxRetry:
-                      description: |-
-                        The event TaskFailed is raised when the containers of the task's pods were restarted so often, all together. 0 means 3,
-                        -1 never.
+                      description: Total number of container restarts in this task
+                        that raises the TaskFailed event. 0 means 3, and -1 means
+                        never.
                       format: int32
                       minimum: 0
                       type: integer
                     minAvailable:
-                      description: How many of them the Job needs; without it, all.
-                        It can be changed later.
+                      description: Minimum number of this task's pods that the Job
+                        needs. Defaults to replicas. Mutable.
                       format: int32
                       minimum: 0
                       type: integer
                     name:
-                      description: Name, unique in the Job. Without one, "default"
-                        and the position of the task.
+                      description: Name of the task, unique in the Job. Defaults to
+                        "default" followed by the task's position.
                       maxLength: 63
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
@@ -239,27 +241,29 @@ spec:
                       properties:
                         minPartitions:
                           default: 0
-                          description: How many partitions the Job needs; 0 means
-                            all pods of the task.
+                          description: Minimum number of partitions that the Job needs.
+                            0 means all pods of the task.
                           format: int32
                           minimum: 0
                           type: integer
                         networkTopology:
-                          description: How close to each other the pods of one partition
-                            must be placed.
+                          description: Network topology constraints for the pods of
+                            one partition.
                           properties:
                             highestTierAllowed:
-                              description: The highest tier of the network that the
-                                pods may be spread over.
+                              description: Highest network tier that the pods may
+                                span.
                               minimum: 0
                               type: integer
                             highestTierName:
-                              description: The same, by the name of the tier.
+                              description: Name of the highest network tier that the
+                                pods may span.
                               maxLength: 253
                               type: string
                             mode:
                               default: hard
-                              description: Whether that is a condition or a wish.
+                              description: Whether the constraint is required (hard)
+                                or preferred (soft).
                               enum:
                               - hard
                               - soft
@@ -270,12 +274,12 @@ spec:
                               in networkTopology simultaneously
                             rule: '!(has(self.highestTierAllowed) && has(self.highestTierName))'
                         partitionSize:
-                          description: How many pods each has.
+                          description: Number of pods in each partition.
                           format: int32
                           minimum: 1
                           type: integer
                         totalPartitions:
-                          description: How many partitions.
+                          description: Number of partitions.
                           format: int32
                           minimum: 1
                           type: integer
@@ -284,18 +288,18 @@ spec:
                       - totalPartitions
                       type: object
                     policies:
-                      description: What to do on events of this task; asked before
-                        the policies of the Job.
+                      description: Lifecycle policies of this task, which take precedence
+                        over those of the Job.
                       items:
-                        description: LifecyclePolicy says what to do on an event,
-                          or when a container ends with an exit code. Both exclude
-                          each other.
+                        description: LifecyclePolicy maps events or a container exit
+                          code to an action. Events and the exit code are mutually
+                          exclusive.
                         properties:
                           action:
-                            description: What to do.
+                            description: Action to take.
                             type: string
                           event:
-                            description: On which event.
+                            description: Event that triggers the action.
                             enum:
                             - '*'
                             - PodPending
@@ -310,11 +314,11 @@ spec:
                             - TaskFailed
                             type: string
                           events:
-                            description: On which events; the one above is added to
-                              them.
+                            description: Events that trigger the action, in addition
+                              to event.
                             items:
-                              description: Event is something that happens to a pod,
-                                a task or a Job.
+                              description: Event is a change of a pod, task or Job
+                                that can trigger a policy.
                               enum:
                               - '*'
                               - PodPending
@@ -330,14 +334,13 @@ spec:
                               type: string
                             type: array
                           exitCode:
-                            description: On which exit code of a container of a failed
-                              pod; never 0.
+                            description: Exit code of a failed pod's container that
+                              triggers the action. Must not be 0.
                             format: int32
                             type: integer
                           timeout:
-                            description: How long to wait before the action is carried
-                              out, if what has caused it still holds then. PodPending
-                              needs it.
+                            description: Delay before the action is taken, provided
+                              that its cause persists. Required for PodPending.
                             type: string
                         type: object
                         x-kubernetes-validations:
@@ -349,7 +352,7 @@ spec:
                           rule: '!has(self.exitCode) || self.exitCode != 0'
                       type: array
                     replicas:
-                      description: How many pods. It can be changed later.
+                      description: Number of pods. Mutable.
                       format: int32
                       minimum: 0
                       type: integer
@@ -4294,7 +4297,7 @@ spec:
                           type: object
                       type: object
                     topologyPolicy:
-                      description: How CPUs are to be aligned with NUMA nodes.
+                      description: Policy for aligning CPUs with NUMA nodes.
                       enum:
                       - none
                       - best-effort
@@ -4305,19 +4308,20 @@ spec:
                 minItems: 1
                 type: array
               ttlSecondsAfterFinished:
-                description: How many seconds a Job that has ended is kept. Without
-                  it, until somebody deletes it.
+                description: Seconds after which a finished Job is deleted. By default
+                  it is kept.
                 format: int32
                 minimum: 0
                 type: integer
               volumes:
-                description: Volumes that every container of every task gets.
+                description: Volumes to mount in every container of every task.
                 items:
                   description: VolumeSpec is a claim that every container of a Job
                     mounts.
                   properties:
                     mountPath:
-                      description: Where; no colon.
+                      description: Path at which the volume is mounted. Must not contain
+                        a colon.
                       minLength: 1
                       pattern: ^[^:]*$
                       type: string
@@ -4410,8 +4414,8 @@ spec:
                           type: string
                       type: object
                     volumeClaimName:
-                      description: A claim that is there already. The name of the
-                        claim that is made from volumeClaim is noted here.
+                      description: Name of an existing PersistentVolumeClaim. The
+                        controller sets it when it creates one from volumeClaim.
                       maxLength: 253
                       type: string
                   required:
@@ -4429,15 +4433,15 @@ spec:
                 `tasks[*].replicas under spec` and `PriorityClassName`
               rule: self.queue == oldSelf.queue
           status:
-            description: What has become of it; written by the controller.
+            description: Current status, written by the controller.
             properties:
               conditions:
-                description: When the Job was last in each phase, the latest last.
+                description: Latest transition to each phase, oldest first.
                 items:
-                  description: JobCondition tells when a Job was last in a phase.
+                  description: JobCondition records when a Job last entered a phase.
                   properties:
                     lastTransitionTime:
-                      description: When the Job came there last.
+                      description: Time at which the Job last entered the phase.
                       format: date-time
                       type: string
                     status:
@@ -4461,48 +4465,48 @@ spec:
               controlledResources:
                 additionalProperties:
                   type: string
-                description: 'Objects that go with the Job: "plugin-<name>" and "volume-pvc-<claim>".'
+                description: 'Resources that the Job controls: "plugin-<name>" and
+                  "volume-pvc-<claim>".'
                 type: object
               failed:
-                description: Pods that have failed.
+                description: Number of failed pods.
                 format: int32
                 minimum: 0
                 type: integer
               minAvailable:
-                description: spec.minAvailable, as it was when the pods were last
-                  looked at.
+                description: Value of spec.minAvailable at the last sync.
                 format: int32
                 type: integer
               pending:
-                description: Pods that wait.
+                description: Number of pending pods.
                 format: int32
                 minimum: 0
                 type: integer
               retryCount:
-                description: How often the Job was restarted or resumed.
+                description: Number of times that the Job was restarted or resumed.
                 format: int32
                 type: integer
               running:
-                description: Pods that run.
+                description: Number of running pods.
                 format: int32
                 minimum: 0
                 type: integer
               runningDuration:
-                description: From creation to the last phase that ended pods.
+                description: Time from creation to the latest phase that stopped pods.
                 type: string
               state:
-                description: Where the Job is, and why.
+                description: Current phase and the reason for it.
                 properties:
                   lastTransitionTime:
-                    description: Since when.
+                    description: Time of the last phase transition.
                     format: date-time
                     type: string
                   message:
-                    description: 'The same for people: the pod, its exit code, the
-                      policy, what is waited for.'
+                    description: Human-readable details, such as the pod, exit code
+                      and policy, or what the Job is waiting for.
                     type: string
                   phase:
-                    description: Where the Job is.
+                    description: Current phase.
                     enum:
                     - Pending
                     - Aborting
@@ -4516,11 +4520,11 @@ spec:
                     - Failed
                     type: string
                   reason:
-                    description: What has brought it there, in a word.
+                    description: Machine-readable reason for the phase.
                     type: string
                 type: object
               succeeded:
-                description: Pods that have succeeded.
+                description: Number of succeeded pods.
                 format: int32
                 minimum: 0
                 type: integer
@@ -4532,25 +4536,26 @@ spec:
                       additionalProperties:
                         format: int32
                         type: integer
-                      description: Pods that are not being deleted, by their phase.
+                      description: Number of pods in each phase, excluding terminating
+                        pods.
                       type: object
                   type: object
-                description: Pods of each task.
+                description: Pod counts of each task.
                 type: object
               terminating:
-                description: Pods that are being deleted; they are in none of the
-                  other numbers.
+                description: Number of terminating pods. The other counts exclude
+                  them.
                 format: int32
                 minimum: 0
                 type: integer
               unknown:
-                description: Pods nothing is known of.
+                description: Number of pods in the Unknown phase.
                 format: int32
                 minimum: 0
                 type: integer
               version:
-                description: Grows each time all pods are to go. Every pod carries
-                  the version that it was made for.
+                description: Incremented whenever the controller stops all pods. Each
+                  pod records the version for which it was created.
                 format: int32
                 type: integer
             type: object

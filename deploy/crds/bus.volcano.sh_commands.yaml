@@ -18,11 +18,11 @@ spec:
   - name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: Command asks once for an action on one object. Whoever carries
-          it out deletes it.
+        description: Command requests one action on one object. The controller that
+          executes it deletes it.
         properties:
           action:
-            description: 'What to do: an action of a Job, or OpenQueue or CloseQueue.'
+            description: 'Action to take: a Job action, OpenQueue or CloseQueue.'
             type: string
           apiVersion:
             description: |-
@@ -40,15 +40,15 @@ spec:
               More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds
             type: string
           message:
-            description: Why, for people.
+            description: Human-readable reason for the command.
             type: string
           metadata:
             type: object
           reason:
-            description: Why, in a word.
+            description: Machine-readable reason for the command.
             type: string
           target:
-            description: With which object.
+            description: Object to act on.
             properties:
               apiVersion:
                 description: API version of the referent.

@@ -27,8 +27,7 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: JobFlow runs Jobs one after the other, each when those that it
-          depends on have completed.
+        description: JobFlow runs Volcano Jobs in dependency order.
         properties:
           apiVersion:
             description: |-
@@ -48,26 +47,26 @@ spec:
           metadata:
             type: object
           spec:
-            description: Which Jobs, in which order.
+            description: Steps of the flow and their dependencies.
             properties:
               flows:
-                description: The Jobs.
+                description: Steps of the flow. Each runs one Job.
                 items:
-                  description: Flow is one Job of a flow, made from the JobTemplate
-                    of the same name.
+                  description: Flow is one step of a flow. Its Job is created from
+                    the JobTemplate of the same name.
                   properties:
                     dependsOn:
-                      description: What must be there first.
+                      description: Dependencies of the step.
                       properties:
                         probe:
-                          description: What the targets must answer instead of having
-                            completed.
+                          description: Probes that the targets must pass instead of
+                            completing.
                           properties:
                             httpGetList:
-                              description: Requests that must be answered.
+                              description: HTTP requests that must succeed.
                               items:
-                                description: HTTPGet is a request that a task must
-                                  answer.
+                                description: HTTPGet is an HTTP probe of a task's
+                                  pods.
                                 properties:
                                   httpHeader:
                                     description: HTTPHeader describes a custom header
@@ -106,10 +105,10 @@ spec:
                                 type: object
                               type: array
                             tcpSocketList:
-                              description: Ports that must take connections.
+                              description: Ports that must accept connections.
                               items:
-                                description: TCPSocket is a port of a task that must
-                                  take connections.
+                                description: TCPSocket is a TCP probe of a task's
+                                  pods.
                                 properties:
                                   port:
                                     type: integer
@@ -121,7 +120,7 @@ spec:
                               type: array
                           type: object
                         targets:
-                          description: Names of entries whose Jobs must have completed.
+                          description: Names of the steps whose Jobs must have completed.
                           items:
                             type: string
                           type: array
@@ -131,22 +130,22 @@ spec:
                       minLength: 1
                       type: string
                     patch:
-                      description: What differs from the template.
+                      description: Overrides for the template.
                       properties:
                         jobSpec:
-                          description: Fields that take the place of the template's.
+                          description: Fields that override those of the template.
                           properties:
                             maxRetry:
-                              description: 'The Job fails with this restart: 3 allows
-                                two restarts, and the third ends it. Resuming counts
-                                as well. 0 means 3.'
+                              description: 'Retry count at which the Job fails: 3
+                                allows two restarts. Resuming also counts as a retry.
+                                0 means 3.'
                               format: int32
                               minimum: 0
                               type: integer
                             minAvailable:
                               description: |-
-                                How many pods must be there together before the Job counts as running; they are scheduled all or none. 0 means the sum of
-                                the tasks' minAvailable. It can be changed later.
+                                Minimum number of pods for the Job to be Running. They are scheduled as a gang. 0 means the sum of the tasks'
+                                minAvailable. Mutable.
                               format: int32
                               minimum: 0
                               type: integer
@@ -157,20 +156,22 @@ spec:
                               minimum: 1
                               type: integer
                             networkTopology:
-                              description: How close to each other the pods must be
-                                placed.
+                              description: Network topology constraints for scheduling
+                                the pods.
                               properties:
                                 highestTierAllowed:
-                                  description: The highest tier of the network that
-                                    the pods may be spread over.
+                                  description: Highest network tier that the pods
+                                    may span.
                                   minimum: 0
                                   type: integer
                                 highestTierName:
-                                  description: The same, by the name of the tier.
+                                  description: Name of the highest network tier that
+                                    the pods may span.
                                   maxLength: 253
                                   type: string
                                 mode:
-                                  description: Whether that is a condition or a wish.
+                                  description: Whether the constraint is required
+                                    (hard) or preferred (soft).
                                   enum:
                                   - hard
                                   - soft
@@ -185,18 +186,18 @@ spec:
                                 form of command line flags.
                               type: object
                             policies:
-                              description: What to do on which event. The policies
-                                of a task come before these.
+                              description: Lifecycle policies. A task's own policies
+                                take precedence.
                               items:
-                                description: LifecyclePolicy says what to do on an
-                                  event, or when a container ends with an exit code.
-                                  Both exclude each other.
+                                description: LifecyclePolicy maps events or a container
+                                  exit code to an action. Events and the exit code
+                                  are mutually exclusive.
                                 properties:
                                   action:
-                                    description: What to do.
+                                    description: Action to take.
                                     type: string
                                   event:
-                                    description: On which event.
+                                    description: Event that triggers the action.
                                     enum:
                                     - '*'
                                     - PodPending
@@ -211,11 +212,11 @@ spec:
                                     - TaskFailed
                                     type: string
                                   events:
-                                    description: On which events; the one above is
-                                      added to them.
+                                    description: Events that trigger the action, in
+                                      addition to event.
                                     items:
-                                      description: Event is something that happens
-                                        to a pod, a task or a Job.
+                                      description: Event is a change of a pod, task
+                                        or Job that can trigger a policy.
                                       enum:
                                       - '*'
                                       - PodPending
@@ -231,21 +232,20 @@ spec:
                                       type: string
                                     type: array
                                   exitCode:
-                                    description: On which exit code of a container
-                                      of a failed pod; never 0.
+                                    description: Exit code of a failed pod's container
+                                      that triggers the action. Must not be 0.
                                     format: int32
                                     type: integer
                                   timeout:
-                                    description: How long to wait before the action
-                                      is carried out, if what has caused it still
-                                      holds then. PodPending needs it.
+                                    description: Delay before the action is taken,
+                                      provided that its cause persists. Required for
+                                      PodPending.
                                     type: string
                                 type: object
                               type: array
                             priorityClassName:
                               description: Priority class of the Job's PodGroup, and
-                                of pods whose template names none. It can be changed
-                                later.
+                                of pods whose template sets none. Mutable.
                               maxLength: 253
                               pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                               type: string
@@ -255,28 +255,28 @@ spec:
                               pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                               type: string
                             runningEstimate:
-                              description: How long the Job is expected to run. For
-                                schedulers; nothing here depends on it.
+                              description: Expected running time, as a hint for schedulers.
+                                Drover ignores it.
                               type: string
                             schedulerName:
-                              description: Scheduler of the pods whose template names
-                                none. Admission fills in "volcano".
+                              description: Scheduler of the pods whose template sets
+                                none. Defaults to "volcano".
                               maxLength: 63
                               type: string
                             tasks:
-                              description: The tasks, each a number of pods from one
-                                template.
+                              description: Tasks of the Job. Each is a set of pods
+                                with one template.
                               items:
-                                description: TaskSpec is a number of pods from one
-                                  template, with indexes from 0.
+                                description: TaskSpec describes a set of pods with
+                                  one template, indexed from 0.
                                 properties:
                                   dependsOn:
-                                    description: Tasks that must be ready before the
-                                      pods of this one are made.
+                                    description: Tasks that must be ready before this
+                                      task's pods are created.
                                     properties:
                                       iteration:
-                                        description: '"any": one of them suffices;
-                                          otherwise all.'
+                                        description: With "any", one ready task is
+                                          enough. Otherwise all must be ready.
                                         type: string
                                       name:
                                         description: Names of tasks.
@@ -285,21 +285,22 @@ spec:
                                         type: array
                                     type: object
                                   maxRetry:
-                                    description: |-
-                                      The event TaskFailed is raised when the containers of the task's pods were restarted so often, all together. 0 means 3,
-                                      -1 never.
+                                    description: Total number of container restarts
+                                      in this task that raises the TaskFailed event.
+                                      0 means 3, and -1 means never.
                                     format: int32
                                     minimum: 0
                                     type: integer
                                   minAvailable:
-                                    description: How many of them the Job needs; without
-                                      it, all. It can be changed later.
+                                    description: Minimum number of this task's pods
+                                      that the Job needs. Defaults to replicas. Mutable.
                                     format: int32
                                     minimum: 0
                                     type: integer
                                   name:
-                                    description: Name, unique in the Job. Without
-                                      one, "default" and the position of the task.
+                                    description: Name of the task, unique in the Job.
+                                      Defaults to "default" followed by the task's
+                                      position.
                                     maxLength: 63
                                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                                     type: string
@@ -308,57 +309,58 @@ spec:
                                       size by their index.
                                     properties:
                                       minPartitions:
-                                        description: How many partitions the Job needs;
-                                          0 means all pods of the task.
+                                        description: Minimum number of partitions
+                                          that the Job needs. 0 means all pods of
+                                          the task.
                                         format: int32
                                         minimum: 0
                                         type: integer
                                       networkTopology:
-                                        description: How close to each other the pods
-                                          of one partition must be placed.
+                                        description: Network topology constraints
+                                          for the pods of one partition.
                                         properties:
                                           highestTierAllowed:
-                                            description: The highest tier of the network
-                                              that the pods may be spread over.
+                                            description: Highest network tier that
+                                              the pods may span.
                                             minimum: 0
                                             type: integer
                                           highestTierName:
-                                            description: The same, by the name of
-                                              the tier.
+                                            description: Name of the highest network
+                                              tier that the pods may span.
                                             maxLength: 253
                                             type: string
                                           mode:
-                                            description: Whether that is a condition
-                                              or a wish.
+                                            description: Whether the constraint is
+                                              required (hard) or preferred (soft).
                                             enum:
                                             - hard
                                             - soft
                                             type: string
                                         type: object
                                       partitionSize:
-                                        description: How many pods each has.
+                                        description: Number of pods in each partition.
                                         format: int32
                                         minimum: 1
                                         type: integer
                                       totalPartitions:
-                                        description: How many partitions.
+                                        description: Number of partitions.
                                         format: int32
                                         minimum: 1
                                         type: integer
                                     type: object
                                   policies:
-                                    description: What to do on events of this task;
-                                      asked before the policies of the Job.
+                                    description: Lifecycle policies of this task,
+                                      which take precedence over those of the Job.
                                     items:
-                                      description: LifecyclePolicy says what to do
-                                        on an event, or when a container ends with
-                                        an exit code. Both exclude each other.
+                                      description: LifecyclePolicy maps events or
+                                        a container exit code to an action. Events
+                                        and the exit code are mutually exclusive.
                                       properties:
                                         action:
-                                          description: What to do.
+                                          description: Action to take.
                                           type: string
                                         event:
-                                          description: On which event.
+                                          description: Event that triggers the action.
                                           enum:
                                           - '*'
                                           - PodPending
@@ -373,11 +375,11 @@ spec:
                                           - TaskFailed
                                           type: string
                                         events:
-                                          description: On which events; the one above
-                                            is added to them.
+                                          description: Events that trigger the action,
+                                            in addition to event.
                                           items:
-                                            description: Event is something that happens
-                                              to a pod, a task or a Job.
+                                            description: Event is a change of a pod,
+                                              task or Job that can trigger a policy.
                                             enum:
                                             - '*'
                                             - PodPending
@@ -393,21 +395,20 @@ spec:
                                             type: string
                                           type: array
                                         exitCode:
-                                          description: On which exit code of a container
-                                            of a failed pod; never 0.
+                                          description: Exit code of a failed pod's
+                                            container that triggers the action. Must
+                                            not be 0.
                                           format: int32
                                           type: integer
                                         timeout:
-                                          description: How long to wait before the
-                                            action is carried out, if what has caused
-                                            it still holds then. PodPending needs
-                                            it.
+                                          description: Delay before the action is
+                                            taken, provided that its cause persists.
+                                            Required for PodPending.
                                           type: string
                                       type: object
                                     type: array
                                   replicas:
-                                    description: How many pods. It can be changed
-                                      later.
+                                    description: Number of pods. Mutable.
                                     format: int32
                                     minimum: 0
                                     type: integer
@@ -416,7 +417,7 @@ spec:
                                     type: object
                                     x-kubernetes-preserve-unknown-fields: true
                                   topologyPolicy:
-                                    description: How CPUs are to be aligned with NUMA
+                                    description: Policy for aligning CPUs with NUMA
                                       nodes.
                                     enum:
                                     - none
@@ -427,20 +428,21 @@ spec:
                                 type: object
                               type: array
                             ttlSecondsAfterFinished:
-                              description: How many seconds a Job that has ended is
-                                kept. Without it, until somebody deletes it.
+                              description: Seconds after which a finished Job is deleted.
+                                By default it is kept.
                               format: int32
                               minimum: 0
                               type: integer
                             volumes:
-                              description: Volumes that every container of every task
-                                gets.
+                              description: Volumes to mount in every container of
+                                every task.
                               items:
                                 description: VolumeSpec is a claim that every container
                                   of a Job mounts.
                                 properties:
                                   mountPath:
-                                    description: Where; no colon.
+                                    description: Path at which the volume is mounted.
+                                      Must not contain a colon.
                                     minLength: 1
                                     pattern: ^[^:]*$
                                     type: string
@@ -521,9 +523,9 @@ spec:
                                         type: string
                                     type: object
                                   volumeClaimName:
-                                    description: A claim that is there already. The
-                                      name of the claim that is made from volumeClaim
-                                      is noted here.
+                                    description: Name of an existing PersistentVolumeClaim.
+                                      The controller sets it when it creates one from
+                                      volumeClaim.
                                     maxLength: 253
                                     type: string
                                 type: object
@@ -535,14 +537,14 @@ spec:
                   type: object
                 type: array
               jobRetainPolicy:
-                description: What becomes of them afterwards.
+                description: Whether to retain or delete the Jobs after the flow succeeds.
                 enum:
                 - retain
                 - delete
                 type: string
             type: object
           status:
-            description: How they fare; written by the controller.
+            description: Current status, written by the controller.
             properties:
               completedJobs:
                 items:
@@ -550,13 +552,13 @@ spec:
                 type: array
               conditions:
                 additionalProperties:
-                  description: Condition is one Job of a flow in a few words.
+                  description: Condition summarizes one Job of a flow.
                   properties:
                     createTime:
                       format: date-time
                       type: string
                     phase:
-                      description: JobPhase is where a Job is in its life.
+                      description: JobPhase is the lifecycle phase of a Job.
                       enum:
                       - Pending
                       - Aborting
@@ -579,22 +581,23 @@ spec:
                             additionalProperties:
                               format: int32
                               type: integer
-                            description: Pods that are not being deleted, by their
-                              phase.
+                            description: Number of pods in each phase, excluding terminating
+                              pods.
                             type: object
                         type: object
                       type: object
                   type: object
-                description: Each Job, by its name.
+                description: Summary of each Job, by name.
                 type: object
               failedJobs:
                 items:
                   type: string
                 type: array
               jobStatusList:
-                description: The life of each Job.
+                description: Status and phase history of each Job.
                 items:
-                  description: JobStatus is the life of one Job of a flow.
+                  description: JobStatus is the status and phase history of one Job
+                    of a flow.
                   properties:
                     endTimestamp:
                       format: date-time
@@ -615,7 +618,7 @@ spec:
                             format: date-time
                             type: string
                           state:
-                            description: JobPhase is where a Job is in its life.
+                            description: JobPhase is the lifecycle phase of a Job.
                             enum:
                             - Pending
                             - Aborting
@@ -634,7 +637,7 @@ spec:
                       format: date-time
                       type: string
                     state:
-                      description: JobPhase is where a Job is in its life.
+                      description: JobPhase is the lifecycle phase of a Job.
                       enum:
                       - Pending
                       - Aborting
@@ -658,10 +661,10 @@ spec:
                   type: string
                 type: array
               state:
-                description: The flow itself.
+                description: State of the flow.
                 properties:
                   phase:
-                    description: Phase is where a flow is in its life.
+                    description: Phase is the lifecycle phase of a flow.
                     enum:
                     - Succeed
                     - Terminating

@@ -38,8 +38,8 @@ spec:
     name: v1beta1
     schema:
       openAPIV3Schema:
-        description: PodGroup is a set of pods that are scheduled all together or
-          not at all. Its status is written like the rest of it.
+        description: PodGroup is a set of pods that are scheduled together or not
+          at all. It has no status subresource.
         properties:
           apiVersion:
             description: |-
@@ -59,10 +59,10 @@ spec:
           metadata:
             type: object
           spec:
-            description: What the group needs.
+            description: Scheduling requirements of the group.
             properties:
               minMember:
-                description: How many pods must be placed together.
+                description: Minimum number of pods that must be scheduled together.
                 format: int32
                 minimum: 0
                 type: integer
@@ -73,29 +73,30 @@ spec:
                   - type: string
                   pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                   x-kubernetes-int-or-string: true
-                description: What the pods that must be placed together use in sum.
+                description: Total resources of the minimum set of pods.
                 type: object
               minTaskMember:
                 additionalProperties:
                   format: int32
                   type: integer
-                description: How many pods of each task must be among them.
+                description: Minimum number of pods of each task.
                 type: object
               networkTopology:
-                description: How close to each other the pods must be placed.
+                description: Network topology constraints for scheduling the pods.
                 properties:
                   highestTierAllowed:
-                    description: The highest tier of the network that the pods may
-                      be spread over.
+                    description: Highest network tier that the pods may span.
                     minimum: 0
                     type: integer
                   highestTierName:
-                    description: The same, by the name of the tier.
+                    description: Name of the highest network tier that the pods may
+                      span.
                     maxLength: 253
                     type: string
                   mode:
                     default: hard
-                    description: Whether that is a condition or a wish.
+                    description: Whether the constraint is required (hard) or preferred
+                      (soft).
                     enum:
                     - hard
                     - soft
@@ -110,16 +111,16 @@ spec:
                 type: string
               queue:
                 default: default
-                description: Queue whose capacity they use.
+                description: Queue whose capacity the pods use.
                 type: string
               subGroupPolicy:
-                description: Groups within the group.
+                description: Policies that divide the group into subgroups.
                 items:
-                  description: SubGroupPolicySpec splits pods of a group into groups
-                    of their own.
+                  description: SubGroupPolicySpec divides the pods of a group into
+                    subgroups.
                   properties:
                     labelSelector:
-                      description: Which pods the policy is about.
+                      description: Selects the pods to which the policy applies.
                       properties:
                         matchExpressions:
                           description: matchExpressions is a list of label selector
@@ -172,7 +173,7 @@ spec:
                       x-kubernetes-list-type: atomic
                     minSubGroups:
                       default: 0
-                      description: How many subgroups must be placed.
+                      description: Minimum number of subgroups that must be scheduled.
                       format: int32
                       minimum: 0
                       type: integer
@@ -181,21 +182,22 @@ spec:
                         of the task.
                       type: string
                     networkTopology:
-                      description: How close to each other the pods of one subgroup
-                        must be placed.
+                      description: Network topology constraints for the pods of one
+                        subgroup.
                       properties:
                         highestTierAllowed:
-                          description: The highest tier of the network that the pods
-                            may be spread over.
+                          description: Highest network tier that the pods may span.
                           minimum: 0
                           type: integer
                         highestTierName:
-                          description: The same, by the name of the tier.
+                          description: Name of the highest network tier that the pods
+                            may span.
                           maxLength: 253
                           type: string
                         mode:
                           default: hard
-                          description: Whether that is a condition or a wish.
+                          description: Whether the constraint is required (hard) or
+                            preferred (soft).
                           enum:
                           - hard
                           - soft
@@ -207,7 +209,7 @@ spec:
                         rule: '!(has(self.highestTierAllowed) && has(self.highestTierName))'
                     subGroupSize:
                       default: 1
-                      description: How many pods a subgroup has.
+                      description: Number of pods in a subgroup.
                       format: int32
                       minimum: 1
                       type: integer
@@ -215,33 +217,33 @@ spec:
                 type: array
             type: object
           status:
-            description: How it fares.
+            description: Current status of the group.
             properties:
               conditions:
-                description: What the scheduler has found out.
+                description: Conditions that the scheduler reports.
                 items:
-                  description: PodGroupCondition is something that the scheduler has
-                    found out.
+                  description: PodGroupCondition is a condition that the scheduler
+                    reports.
                   properties:
                     lastTransitionTime:
-                      description: Since when.
+                      description: Time of the last transition.
                       format: date-time
                       type: string
                     message:
-                      description: Why, for people.
+                      description: Human-readable details.
                       type: string
                     reason:
-                      description: 'Why, in a word: PodFailed, PodDeleted, NotEnoughResources,
-                        NotEnoughTasks, NotEnoughPodsOfTask.'
+                      description: 'Machine-readable reason: PodFailed, PodDeleted,
+                        NotEnoughResources, NotEnoughTasks or NotEnoughPodsOfTask.'
                       type: string
                     status:
-                      description: Whether it holds.
+                      description: Status of the condition.
                       type: string
                     transitionID:
-                      description: The scheduling session that has found it out.
+                      description: ID of the scheduling session that set the condition.
                       type: string
                     type:
-                      description: What it is about.
+                      description: Type of the condition.
                       enum:
                       - Unschedulable
                       - Scheduled
@@ -249,11 +251,11 @@ spec:
                   type: object
                 type: array
               failed:
-                description: Pods that have failed.
+                description: Number of failed pods.
                 format: int32
                 type: integer
               phase:
-                description: Where it is.
+                description: Current phase.
                 enum:
                 - Pending
                 - Running
@@ -262,11 +264,11 @@ spec:
                 - Completed
                 type: string
               running:
-                description: Pods that run.
+                description: Number of running pods.
                 format: int32
                 type: integer
               succeeded:
-                description: Pods that have succeeded.
+                description: Number of succeeded pods.
                 format: int32
                 type: integer
             type: object

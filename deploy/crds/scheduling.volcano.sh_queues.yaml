@@ -25,8 +25,8 @@ spec:
     name: v1beta1
     schema:
       openAPIV3Schema:
-        description: Queue is a share of the cluster that Jobs use, with others above
-          and below it.
+        description: Queue is a share of the cluster's resources for Jobs. Queues
+          form a hierarchy.
         properties:
           apiVersion:
             description: |-
@@ -46,35 +46,35 @@ spec:
           metadata:
             type: object
           spec:
-            description: What it may use.
+            description: Resource limits and scheduling settings of the queue.
             properties:
               affinity:
-                description: Groups of nodes that its pods may or should use.
+                description: Node group affinity of the queue's pods.
                 properties:
                   nodeGroupAffinity:
-                    description: Groups to be near.
+                    description: Node groups to use.
                     properties:
                       preferredDuringSchedulingIgnoredDuringExecution:
-                        description: That is a wish.
+                        description: Node groups for which the rule is preferred.
                         items:
                           type: string
                         type: array
                       requiredDuringSchedulingIgnoredDuringExecution:
-                        description: That is a condition.
+                        description: Node groups for which the rule is required.
                         items:
                           type: string
                         type: array
                     type: object
                   nodeGroupAntiAffinity:
-                    description: Groups to stay away from.
+                    description: Node groups to avoid.
                     properties:
                       preferredDuringSchedulingIgnoredDuringExecution:
-                        description: That is a wish.
+                        description: Node groups for which the rule is preferred.
                         items:
                           type: string
                         type: array
                       requiredDuringSchedulingIgnoredDuringExecution:
-                        description: That is a condition.
+                        description: Node groups for which the rule is required.
                         items:
                           type: string
                         type: array
@@ -87,11 +87,11 @@ spec:
                   - type: string
                   pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                   x-kubernetes-int-or-string: true
-                description: The most that it may use.
+                description: Upper limit of the resources that the queue may use.
                 type: object
               dequeueStrategy:
                 default: traverse
-                description: Which of its groups comes first.
+                description: Strategy for choosing the next PodGroup to admit.
                 enum:
                 - fifo
                 - traverse
@@ -103,7 +103,7 @@ spec:
                   - type: string
                   pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                   x-kubernetes-int-or-string: true
-                description: What it should have when others want the rest.
+                description: Resources to which the queue is entitled under contention.
                 type: object
               extendClusters:
                 description: Other clusters that its Jobs may run in.
@@ -118,19 +118,19 @@ spec:
                         - type: string
                         pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                         x-kubernetes-int-or-string: true
-                      description: What it has.
+                      description: Capacity of the cluster.
                       type: object
                     name:
                       description: Name of the cluster.
                       type: string
                     weight:
-                      description: Share beside the others.
+                      description: Share relative to the other clusters.
                       format: int32
                       type: integer
                   type: object
                 type: array
               guarantee:
-                description: What is kept free for it.
+                description: Resources reserved for the queue.
                 properties:
                   resource:
                     additionalProperties:
@@ -139,34 +139,35 @@ spec:
                       - type: string
                       pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                       x-kubernetes-int-or-string: true
-                    description: How much.
+                    description: Reserved resources.
                     type: object
                 type: object
               parent:
-                description: The queue above it; "root" is above all.
+                description: Name of the parent queue. The top of the hierarchy is
+                  "root".
                 type: string
               priority:
-                description: Which queue comes first.
+                description: Priority relative to other queues.
                 format: int32
                 minimum: 0
                 type: integer
               reclaimable:
-                description: Whether other queues may take back what it uses beyond
-                  its share.
+                description: Whether other queues may reclaim resources that this
+                  queue uses beyond its share.
                 type: boolean
               type:
-                description: Kind of queue; free text.
+                description: Type of the queue, as free text.
                 type: string
               weight:
                 default: 1
-                description: Share of the cluster beside the other queues.
+                description: Share of the cluster relative to other queues.
                 format: int32
                 maximum: 65535
                 minimum: 1
                 type: integer
             type: object
           status:
-            description: How it fares.
+            description: Current status of the queue.
             properties:
               allocated:
                 additionalProperties:
@@ -175,25 +176,25 @@ spec:
                   - type: string
                   pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                   x-kubernetes-int-or-string: true
-                description: What its pods use.
+                description: Resources allocated to the queue's pods.
                 type: object
               completed:
-                description: Groups that have ended.
+                description: Number of completed PodGroups.
                 format: int32
                 type: integer
               inqueue:
-                description: Groups that may be placed.
+                description: Number of admitted PodGroups that are not running yet.
                 format: int32
                 type: integer
               pending:
-                description: Groups that wait for room.
+                description: Number of PodGroups that are waiting for admission.
                 format: int32
                 type: integer
               reservation:
-                description: What is kept free.
+                description: Current resource reservation.
                 properties:
                   nodes:
-                    description: On which nodes.
+                    description: Nodes on which resources are reserved.
                     items:
                       type: string
                     type: array
@@ -204,15 +205,15 @@ spec:
                       - type: string
                       pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                       x-kubernetes-int-or-string: true
-                    description: How much.
+                    description: Reserved resources.
                     type: object
                 type: object
               running:
-                description: Groups that run.
+                description: Number of running PodGroups.
                 format: int32
                 type: integer
               state:
-                description: Whether it takes Jobs.
+                description: Whether the queue accepts Jobs.
                 enum:
                 - Open
                 - Closed
@@ -220,7 +221,8 @@ spec:
                 - Unknown
                 type: string
               unknown:
-                description: Groups of which some pods run and others cannot be placed.
+                description: Number of PodGroups with both running and unschedulable
+                  pods.
                 format: int32
                 type: integer
             type: object

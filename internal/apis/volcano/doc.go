@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package volcano holds, in the packages below it, the API types that Volcano's users write: batch (Job, CronJob), bus (Command),
-// scheduling (PodGroup, Queue) and flow (JobFlow, JobTemplate). They are our own Go types for the same wire format: the JSON
-// names, defaults and enumerations are those of Volcano, the texts are ours.
+// Package volcano registers the Volcano API types of its subpackages: batch (Job, CronJob), bus (Command), scheduling
+// (PodGroup, Queue) and flow (JobFlow, JobTemplate). They are independent Go types for Volcano's wire format, with the
+// same JSON names, defaults and enumerations.
 //
-// Deep copies and the CustomResourceDefinitions in deploy/crds are generated from them. Nothing here decides anything: what a
-// Job needs next is the matter of package vcjob.
+// The deep-copy functions and the CRDs in deploy/crds are generated from them. The controllers' logic is in core.
 //
 // Start reading at batch.Job, keys in package batch, and Scheme.
 package volcano

@@ -7,7 +7,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// CronJob makes Jobs at the times of a schedule.
+// CronJob creates Volcano Jobs on a schedule.
 //
 // +kubebuilder:object:root=true
 // +kubebuilder:resource:path=cronjobs,shortName=cronvcjob;cronvj
@@ -17,10 +17,10 @@ type CronJob struct {
 	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty"`
 
-	// When, and what.
+	// Schedule and template of the Jobs.
 	// +optional
 	Spec CronJobSpec `json:"spec,omitempty"`
-	// What has become of it; written by the controller.
+	// Current status, written by the controller.
 	// +optional
 	Status CronJobStatus `json:"status,omitempty"`
 }
@@ -36,7 +36,7 @@ type CronJobList struct {
 	Items []CronJob `json:"items"`
 }
 
-// ConcurrencyPolicy says what happens when a Job is due and an earlier one goes on.
+// ConcurrencyPolicy specifies how to treat a scheduled run while an earlier Job is active.
 //
 // +kubebuilder:validation:Enum=Allow;Forbid;Replace
 type ConcurrencyPolicy string
@@ -48,59 +48,59 @@ const (
 	ReplaceConcurrent ConcurrencyPolicy = "Replace"
 )
 
-// CronJobSpec says when to make which Job.
+// CronJobSpec describes the schedule and the Jobs to create.
 type CronJobSpec struct {
-	// Five fields, or a macro such as @hourly.
+	// Schedule in cron format: five fields, or a macro such as @hourly.
 	Schedule string `json:"schedule"`
-	// Time zone of the schedule; without it, that of the controller.
+	// Time zone of the schedule. Defaults to that of the controller.
 	// +optional
 	TimeZone *string `json:"timeZone,omitempty"`
-	// How late a Job may be made, in seconds; without it, any time.
+	// Deadline in seconds for starting a Job after its scheduled time. By default there is none.
 	// +kubebuilder:validation:Minimum=0
 	// +optional
 	StartingDeadlineSeconds *int64 `json:"startingDeadlineSeconds,omitempty"`
-	// What to do while an earlier Job goes on.
+	// How to treat a scheduled run while an earlier Job is active.
 	// +kubebuilder:default=Allow
 	// +optional
 	ConcurrencyPolicy ConcurrencyPolicy `json:"concurrencyPolicy,omitempty"`
-	// Makes no Jobs while it is set.
+	// If true, no new Jobs are created.
 	// +kubebuilder:default=false
 	// +optional
 	Suspend *bool `json:"suspend,omitempty"`
-	// The Job to make.
+	// Template of the Jobs to create.
 	JobTemplate JobTemplateSpec `json:"jobTemplate"`
-	// How many completed Jobs are kept.
+	// Number of completed Jobs to retain.
 	// +kubebuilder:default=3
 	// +kubebuilder:validation:Minimum=0
 	// +optional
 	SuccessfulJobsHistoryLimit *int32 `json:"successfulJobsHistoryLimit,omitempty"`
-	// How many failed Jobs are kept.
+	// Number of failed Jobs to retain.
 	// +kubebuilder:default=1
 	// +kubebuilder:validation:Minimum=0
 	// +optional
 	FailedJobsHistoryLimit *int32 `json:"failedJobsHistoryLimit,omitempty"`
 }
 
-// JobTemplateSpec is what the Jobs of a CronJob are made from.
+// JobTemplateSpec describes the Jobs that a CronJob creates.
 type JobTemplateSpec struct {
 	// Labels and annotations of the Jobs.
 	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty"`
-	// Their spec.
+	// Spec of the Jobs.
 	// +optional
 	Spec JobSpec `json:"spec,omitempty"`
 }
 
-// CronJobStatus is what has become of a CronJob.
+// CronJobStatus is the current status of a CronJob.
 type CronJobStatus struct {
-	// Jobs that go on.
+	// Active Jobs.
 	// +listType=atomic
 	// +optional
 	Active []corev1.ObjectReference `json:"active,omitempty"`
-	// The last time for which a Job was made.
+	// Latest scheduled time for which a Job was created.
 	// +optional
 	LastScheduleTime *metav1.Time `json:"lastScheduleTime,omitempty"`
-	// When a Job was last completed.
+	// Time at which a Job last completed.
 	// +optional
 	LastSuccessfulTime *metav1.Time `json:"lastSuccessfulTime,omitempty"`
 }

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package batch has the kinds Job and CronJob of the API group batch.volcano.sh/v1alpha1, and the keys of the labels and
-// annotations that go with them.
+// Package batch defines the Job and CronJob types of batch.volcano.sh/v1alpha1, and their label and annotation keys.
 //
 // +groupName=batch.volcano.sh
 // +versionName=v1alpha1

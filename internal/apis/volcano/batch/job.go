@@ -7,7 +7,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// Job is a set of tasks whose pods are started together, watched together, and restarted or ended by policies.
+// Job is a set of tasks whose pods are scheduled as a gang, and restarted or stopped by lifecycle policies.
 //
 // +kubebuilder:object:root=true
 // +kubebuilder:resource:path=jobs,shortName=vcjob;vj
@@ -22,12 +22,12 @@ type Job struct {
 	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty"`
 
-	// What is to run.
+	// Desired behavior of the Job.
 	// +kubebuilder:validation:XValidation:rule="self.tasks.size() == oldSelf.tasks.size()",message="job updates may not add or remove tasks"
 	// +kubebuilder:validation:XValidation:rule="self.queue == oldSelf.queue",message="job updates may not change fields other than `minAvailable`, `tasks[*].replicas under spec` and `PriorityClassName`"
 	// +optional
 	Spec JobSpec `json:"spec,omitempty"`
-	// What has become of it; written by the controller.
+	// Current status, written by the controller.
 	// +optional
 	Status JobStatus `json:"status,omitempty"`
 }
@@ -43,33 +43,33 @@ type JobList struct {
 	Items []Job `json:"items"`
 }
 
-// JobSpec says what a Job runs and what is done when something happens to its pods.
+// JobSpec describes the tasks and lifecycle policies of a Job.
 type JobSpec struct {
-	// Scheduler of the pods whose template names none. Admission fills in "volcano".
+	// Scheduler of the pods whose template sets none. Defaults to "volcano".
 	// +kubebuilder:validation:MaxLength=63
 	// +optional
 	SchedulerName string `json:"schedulerName,omitempty"`
-	// How many pods must be there together before the Job counts as running; they are scheduled all or none. 0 means the sum of
-	// the tasks' minAvailable. It can be changed later.
+	// Minimum number of pods for the Job to be Running. They are scheduled as a gang. 0 means the sum of the tasks'
+	// minAvailable. Mutable.
 	// +kubebuilder:validation:Minimum=0
 	// +optional
 	MinAvailable int32 `json:"minAvailable,omitempty"`
-	// Volumes that every container of every task gets.
+	// Volumes to mount in every container of every task.
 	// +listType=map
 	// +listMapKey=mountPath
 	// +optional
 	Volumes []VolumeSpec `json:"volumes,omitempty" patchStrategy:"merge" patchMergeKey:"mountPath"`
-	// The tasks, each a number of pods from one template.
+	// Tasks of the Job. Each is a set of pods with one template.
 	// +kubebuilder:validation:MinItems=1
 	// +optional
 	Tasks []TaskSpec `json:"tasks,omitempty" patchStrategy:"merge" patchMergeKey:"name"`
-	// What to do on which event. The policies of a task come before these.
+	// Lifecycle policies. A task's own policies take precedence.
 	// +optional
 	Policies []LifecyclePolicy `json:"policies,omitempty"`
 	// Plugins by name, with arguments in the form of command line flags.
 	// +optional
 	Plugins map[string][]string `json:"plugins,omitempty"`
-	// How long the Job is expected to run. For schedulers; nothing here depends on it.
+	// Expected running time, as a hint for schedulers. Drover ignores it.
 	// +optional
 	RunningEstimate *metav1.Duration `json:"runningEstimate,omitempty"`
 	// Queue whose capacity the pods use.
@@ -78,16 +78,16 @@ type JobSpec struct {
 	// +kubebuilder:validation:Pattern=`^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$`
 	// +optional
 	Queue string `json:"queue,omitempty"`
-	// The Job fails with this restart: 3 allows two restarts, and the third ends it. Resuming counts as well. 0 means 3.
+	// Retry count at which the Job fails: 3 allows two restarts. Resuming also counts as a retry. 0 means 3.
 	// +kubebuilder:default=3
 	// +kubebuilder:validation:Minimum=0
 	// +optional
 	MaxRetry int32 `json:"maxRetry,omitempty"`
-	// How many seconds a Job that has ended is kept. Without it, until somebody deletes it.
+	// Seconds after which a finished Job is deleted. By default it is kept.
 	// +kubebuilder:validation:Minimum=0
 	// +optional
 	TTLSecondsAfterFinished *int32 `json:"ttlSecondsAfterFinished,omitempty"`
-	// Priority class of the Job's PodGroup, and of pods whose template names none. It can be changed later.
+	// Priority class of the Job's PodGroup, and of pods whose template sets none. Mutable.
 	// +kubebuilder:validation:MaxLength=253
 	// +kubebuilder:validation:Pattern=`^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$`
 	// +optional
@@ -96,12 +96,12 @@ type JobSpec struct {
 	// +kubebuilder:validation:Minimum=1
 	// +optional
 	MinSuccess *int32 `json:"minSuccess,omitempty"`
-	// How close to each other the pods must be placed.
+	// Network topology constraints for scheduling the pods.
 	// +optional
 	NetworkTopology *NetworkTopologySpec `json:"networkTopology,omitempty"`
 }
 
-// NetworkTopologyMode says whether a placement must or should be close.
+// NetworkTopologyMode specifies whether a topology constraint is required or preferred.
 //
 // +kubebuilder:validation:Enum=hard;soft
 type NetworkTopologyMode string
@@ -112,19 +112,19 @@ const (
 	SoftTopology NetworkTopologyMode = "soft"
 )
 
-// NetworkTopologySpec says how close to each other pods must be placed. Tier and tier name exclude each other.
+// NetworkTopologySpec constrains pods to a network tier. The tier number and name are mutually exclusive.
 //
 // +kubebuilder:validation:XValidation:rule="!(has(self.highestTierAllowed) && has(self.highestTierName))",message="must not specify 'highestTierAllowed' and 'highestTierName' in networkTopology simultaneously"
 type NetworkTopologySpec struct {
-	// Whether that is a condition or a wish.
+	// Whether the constraint is required (hard) or preferred (soft).
 	// +kubebuilder:default=hard
 	// +optional
 	Mode NetworkTopologyMode `json:"mode,omitempty"`
-	// The highest tier of the network that the pods may be spread over.
+	// Highest network tier that the pods may span.
 	// +kubebuilder:validation:Minimum=0
 	// +optional
 	HighestTierAllowed *int `json:"highestTierAllowed,omitempty"`
-	// The same, by the name of the tier.
+	// Name of the highest network tier that the pods may span.
 	// +kubebuilder:validation:MaxLength=253
 	// +optional
 	HighestTierName string `json:"highestTierName,omitempty"`
@@ -132,15 +132,15 @@ type NetworkTopologySpec struct {
 
 // VolumeSpec is a claim that every container of a Job mounts.
 type VolumeSpec struct {
-	// Where; no colon.
+	// Path at which the volume is mounted. Must not contain a colon.
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:Pattern=`^[^:]*$`
 	MountPath string `json:"mountPath"`
-	// A claim that is there already. The name of the claim that is made from volumeClaim is noted here.
+	// Name of an existing PersistentVolumeClaim. The controller sets it when it creates one from volumeClaim.
 	// +kubebuilder:validation:MaxLength=253
 	// +optional
 	VolumeClaimName string `json:"volumeClaimName,omitempty"`
-	// A claim to be made, which goes with the Job.
+	// Spec of a PersistentVolumeClaim that is created for the Job and deleted with it.
 	// +optional
 	VolumeClaim *corev1.PersistentVolumeClaimSpec `json:"volumeClaim,omitempty"`
 }
@@ -153,36 +153,35 @@ type NumaPolicy string
 // NumaNone asks for no alignment.
 const NumaNone NumaPolicy = "none"
 
-// TaskSpec is a number of pods from one template, with indexes from 0.
+// TaskSpec describes a set of pods with one template, indexed from 0.
 type TaskSpec struct {
-	// Name, unique in the Job. Without one, "default" and the position of the task.
+	// Name of the task, unique in the Job. Defaults to "default" followed by the task's position.
 	// +kubebuilder:validation:MaxLength=63
 	// +kubebuilder:validation:Pattern=`^[a-z0-9]([-a-z0-9]*[a-z0-9])?$`
 	// +optional
 	Name string `json:"name,omitempty"`
-	// How many pods. It can be changed later.
+	// Number of pods. Mutable.
 	// +kubebuilder:validation:Minimum=0
 	// +optional
 	Replicas int32 `json:"replicas,omitempty"`
-	// How many of them the Job needs; without it, all. It can be changed later.
+	// Minimum number of this task's pods that the Job needs. Defaults to replicas. Mutable.
 	// +kubebuilder:validation:Minimum=0
 	// +optional
 	MinAvailable *int32 `json:"minAvailable,omitempty"`
-	// What the pods are made from.
+	// Template of the pods.
 	// +optional
 	Template corev1.PodTemplateSpec `json:"template,omitempty"`
-	// What to do on events of this task; asked before the policies of the Job.
+	// Lifecycle policies of this task, which take precedence over those of the Job.
 	// +optional
 	Policies []LifecyclePolicy `json:"policies,omitempty"`
-	// How CPUs are to be aligned with NUMA nodes.
+	// Policy for aligning CPUs with NUMA nodes.
 	// +optional
 	TopologyPolicy NumaPolicy `json:"topologyPolicy,omitempty"`
-	// The event TaskFailed is raised when the containers of the task's pods were restarted so often, all together. 0 means 3,
-	// -1 never.
+	// Total number of container restarts in this task that raises the TaskFailed event. 0 means 3, and -1 means never.
 	// +kubebuilder:validation:Minimum=0
 	// +optional
 	MaxRetry int32 `json:"maxRetry,omitempty"`
-	// Tasks that must be ready before the pods of this one are made.
+	// Tasks that must be ready before this task's pods are created.
 	// +optional
 	DependsOn *DependsOn `json:"dependsOn,omitempty"`
 	// Splits the pods into groups of equal size by their index.
@@ -204,7 +203,7 @@ type DependsOn struct {
 	// Names of tasks.
 	// +optional
 	Name []string `json:"name,omitempty"`
-	// "any": one of them suffices; otherwise all.
+	// With "any", one ready task is enough. Otherwise all must be ready.
 	// +optional
 	Iteration Iteration `json:"iteration,omitempty"`
 }
@@ -212,23 +211,23 @@ type DependsOn struct {
 // PartitionPolicySpec splits the pods of a task: pod i belongs to partition i / partitionSize. The task's replicas must be
 // totalPartitions × partitionSize.
 type PartitionPolicySpec struct {
-	// How many partitions.
+	// Number of partitions.
 	// +kubebuilder:validation:Minimum=1
 	TotalPartitions int32 `json:"totalPartitions"`
-	// How many pods each has.
+	// Number of pods in each partition.
 	// +kubebuilder:validation:Minimum=1
 	PartitionSize int32 `json:"partitionSize"`
-	// How close to each other the pods of one partition must be placed.
+	// Network topology constraints for the pods of one partition.
 	// +optional
 	NetworkTopology *NetworkTopologySpec `json:"networkTopology,omitempty"`
-	// How many partitions the Job needs; 0 means all pods of the task.
+	// Minimum number of partitions that the Job needs. 0 means all pods of the task.
 	// +kubebuilder:default=0
 	// +kubebuilder:validation:Minimum=0
 	// +optional
 	MinPartitions int32 `json:"minPartitions,omitempty"`
 }
 
-// Event is something that happens to a pod, a task or a Job.
+// Event is a change of a pod, task or Job that can trigger a policy.
 //
 // +kubebuilder:validation:Enum=*;PodPending;PodRunning;PodFailed;PodEvicted;Unknown;TaskCompleted;OutOfSync;CommandIssued;JobUpdated;TaskFailed
 type Event string
@@ -252,7 +251,7 @@ const (
 	CommandIssuedEvent Event = "CommandIssued"
 )
 
-// Action is what is done with a Job.
+// Action is an operation on a Job.
 type Action string
 
 // The actions that policies and Commands may ask for.
@@ -276,30 +275,30 @@ const (
 	CloseQueueAction Action = "CloseQueue"
 )
 
-// LifecyclePolicy says what to do on an event, or when a container ends with an exit code. Both exclude each other.
+// LifecyclePolicy maps events or a container exit code to an action. Events and the exit code are mutually exclusive.
 //
 // +kubebuilder:validation:XValidation:rule="!(has(self.exitCode) && (has(self.event) || has(self.events)))",message="must not specify event and exitCode simultaneously"
 // +kubebuilder:validation:XValidation:rule="has(self.exitCode) || has(self.event) || has(self.events)",message="either event and exitCode should be specified"
 // +kubebuilder:validation:XValidation:rule="!has(self.exitCode) || self.exitCode != 0",message="0 is not a valid error code"
 type LifecyclePolicy struct {
-	// What to do.
+	// Action to take.
 	// +optional
 	Action Action `json:"action,omitempty"`
-	// On which event.
+	// Event that triggers the action.
 	// +optional
 	Event Event `json:"event,omitempty"`
-	// On which events; the one above is added to them.
+	// Events that trigger the action, in addition to event.
 	// +optional
 	Events []Event `json:"events,omitempty"`
-	// On which exit code of a container of a failed pod; never 0.
+	// Exit code of a failed pod's container that triggers the action. Must not be 0.
 	// +optional
 	ExitCode *int32 `json:"exitCode,omitempty"`
-	// How long to wait before the action is carried out, if what has caused it still holds then. PodPending needs it.
+	// Delay before the action is taken, provided that its cause persists. Required for PodPending.
 	// +optional
 	Timeout *metav1.Duration `json:"timeout,omitempty"`
 }
 
-// JobPhase is where a Job is in its life.
+// JobPhase is the lifecycle phase of a Job.
 //
 // +kubebuilder:validation:Enum=Pending;Aborting;Aborted;Running;Restarting;Completing;Completed;Terminating;Terminated;Failed
 type JobPhase string
@@ -318,86 +317,86 @@ const (
 	Failed      JobPhase = "Failed"
 )
 
-// JobState is the phase of a Job and how it came there.
+// JobState is the phase of a Job and the reason for it.
 type JobState struct {
-	// Where the Job is.
+	// Current phase.
 	// +optional
 	Phase JobPhase `json:"phase,omitempty"`
-	// What has brought it there, in a word.
+	// Machine-readable reason for the phase.
 	// +optional
 	Reason string `json:"reason,omitempty"`
-	// The same for people: the pod, its exit code, the policy, what is waited for.
+	// Human-readable details, such as the pod, exit code and policy, or what the Job is waiting for.
 	// +optional
 	Message string `json:"message,omitempty"`
-	// Since when.
+	// Time of the last phase transition.
 	// +optional
 	LastTransitionTime metav1.Time `json:"lastTransitionTime,omitzero"`
 }
 
-// JobCondition tells when a Job was last in a phase.
+// JobCondition records when a Job last entered a phase.
 type JobCondition struct {
 	// The phase.
 	Status JobPhase `json:"status"`
-	// When the Job came there last.
+	// Time at which the Job last entered the phase.
 	// +optional
 	LastTransitionTime *metav1.Time `json:"lastTransitionTime,omitempty"`
 }
 
 // TaskState counts the pods of one task.
 type TaskState struct {
-	// Pods that are not being deleted, by their phase.
+	// Number of pods in each phase, excluding terminating pods.
 	// +optional
 	Phase map[corev1.PodPhase]int32 `json:"phase,omitempty"`
 }
 
-// JobStatus is what has become of a Job.
+// JobStatus is the current status of a Job.
 type JobStatus struct {
-	// Where the Job is, and why.
+	// Current phase and the reason for it.
 	// +optional
 	State JobState `json:"state,omitempty"`
-	// spec.minAvailable, as it was when the pods were last looked at.
+	// Value of spec.minAvailable at the last sync.
 	// +optional
 	MinAvailable int32 `json:"minAvailable,omitempty"`
-	// Pods of each task.
+	// Pod counts of each task.
 	// +optional
 	TaskStatusCount map[string]TaskState `json:"taskStatusCount,omitempty"`
-	// Pods that wait.
+	// Number of pending pods.
 	// +kubebuilder:validation:Minimum=0
 	// +optional
 	Pending int32 `json:"pending,omitempty"`
-	// Pods that run.
+	// Number of running pods.
 	// +kubebuilder:validation:Minimum=0
 	// +optional
 	Running int32 `json:"running,omitempty"`
-	// Pods that have succeeded.
+	// Number of succeeded pods.
 	// +kubebuilder:validation:Minimum=0
 	// +optional
 	Succeeded int32 `json:"succeeded,omitempty"`
-	// Pods that have failed.
+	// Number of failed pods.
 	// +kubebuilder:validation:Minimum=0
 	// +optional
 	Failed int32 `json:"failed,omitempty"`
-	// Pods that are being deleted; they are in none of the other numbers.
+	// Number of terminating pods. The other counts exclude them.
 	// +kubebuilder:validation:Minimum=0
 	// +optional
 	Terminating int32 `json:"terminating,omitempty"`
-	// Pods nothing is known of.
+	// Number of pods in the Unknown phase.
 	// +kubebuilder:validation:Minimum=0
 	// +optional
 	Unknown int32 `json:"unknown,omitempty"`
-	// Grows each time all pods are to go. Every pod carries the version that it was made for.
+	// Incremented whenever the controller stops all pods. Each pod records the version for which it was created.
 	// +optional
 	Version int32 `json:"version,omitempty"`
-	// How often the Job was restarted or resumed.
+	// Number of times that the Job was restarted or resumed.
 	// +optional
 	RetryCount int32 `json:"retryCount,omitempty"`
-	// From creation to the last phase that ended pods.
+	// Time from creation to the latest phase that stopped pods.
 	// +optional
 	RunningDuration *metav1.Duration `json:"runningDuration,omitempty"`
-	// Objects that go with the Job: "plugin-<name>" and "volume-pvc-<claim>".
+	// Resources that the Job controls: "plugin-<name>" and "volume-pvc-<claim>".
 	// +optional
 	ControlledResources map[string]string `json:"controlledResources,omitempty"`
-	// When the Job was last in each phase, the latest last.
+	// Latest transition to each phase, oldest first.
 	// +patchMergeKey=status
 	// +patchStrategy=merge
 	// +optional

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package bus has the kind Command of the API group bus.volcano.sh/v1alpha1.
+// Package bus defines the Command type of bus.volcano.sh/v1alpha1.
 //
 // +groupName=bus.volcano.sh
 // +versionName=v1alpha1
@@ -23,7 +23,7 @@ func AddToScheme(s *runtime.Scheme) error {
 	return nil
 }
 
-// Command asks once for an action on one object. Whoever carries it out deletes it.
+// Command requests one action on one object. The controller that executes it deletes it.
 //
 // +kubebuilder:object:root=true
 // +kubebuilder:resource:path=commands
@@ -32,16 +32,16 @@ type Command struct {
 	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty"`
 
-	// What to do: an action of a Job, or OpenQueue or CloseQueue.
+	// Action to take: a Job action, OpenQueue or CloseQueue.
 	// +optional
 	Action string `json:"action,omitempty"`
-	// With which object.
+	// Object to act on.
 	// +optional
 	TargetObject *metav1.OwnerReference `json:"target,omitempty"`
-	// Why, in a word.
+	// Machine-readable reason for the command.
 	// +optional
 	Reason string `json:"reason,omitempty"`
-	// Why, for people.
+	// Human-readable reason for the command.
 	// +optional
 	Message string `json:"message,omitempty"`
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package flow has the kinds JobFlow and JobTemplate of the API group flow.volcano.sh/v1alpha1.
+// Package flow defines the JobFlow and JobTemplate types of flow.volcano.sh/v1alpha1.
 //
 // +groupName=flow.volcano.sh
 // +versionName=v1alpha1

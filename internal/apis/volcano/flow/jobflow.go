@@ -9,7 +9,7 @@ import (
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 )
 
-// JobFlow runs Jobs one after the other, each when those that it depends on have completed.
+// JobFlow runs Volcano Jobs in dependency order.
 //
 // +kubebuilder:object:root=true
 // +kubebuilder:resource:path=jobflows,shortName=jf
@@ -21,10 +21,10 @@ type JobFlow struct {
 	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty"`
 
-	// Which Jobs, in which order.
+	// Steps of the flow and their dependencies.
 	// +optional
 	Spec JobFlowSpec `json:"spec,omitempty"`
-	// How they fare; written by the controller.
+	// Current status, written by the controller.
 	// +optional
 	Status JobFlowStatus `json:"status,omitempty"`
 }
@@ -40,7 +40,7 @@ type JobFlowList struct {
 	Items []JobFlow `json:"items"`
 }
 
-// RetainPolicy says what becomes of the Jobs of a flow that has succeeded.
+// RetainPolicy specifies whether the Jobs of a successful flow are retained.
 //
 // +kubebuilder:validation:Enum=retain;delete
 type RetainPolicy string
@@ -51,45 +51,45 @@ const (
 	Delete RetainPolicy = "delete"
 )
 
-// JobFlowSpec says which Jobs a flow runs.
+// JobFlowSpec describes the Jobs that a flow runs.
 type JobFlowSpec struct {
-	// The Jobs.
+	// Steps of the flow. Each runs one Job.
 	// +optional
 	Flows []Flow `json:"flows,omitempty"`
-	// What becomes of them afterwards.
+	// Whether to retain or delete the Jobs after the flow succeeds.
 	// +optional
 	JobRetainPolicy RetainPolicy `json:"jobRetainPolicy,omitempty"`
 }
 
-// Flow is one Job of a flow, made from the JobTemplate of the same name.
+// Flow is one step of a flow. Its Job is created from the JobTemplate of the same name.
 type Flow struct {
 	// Name of the JobTemplate.
 	// +kubebuilder:validation:MinLength=1
 	Name string `json:"name"`
-	// What must be there first.
+	// Dependencies of the step.
 	// +optional
 	DependsOn *DependsOn `json:"dependsOn,omitempty"`
-	// What differs from the template.
+	// Overrides for the template.
 	// +optional
 	Patch *Patch `json:"patch,omitempty"`
 }
 
-// DependsOn says what must be there before a Job is made.
+// DependsOn lists the conditions for creating a step's Job.
 type DependsOn struct {
-	// Names of entries whose Jobs must have completed.
+	// Names of the steps whose Jobs must have completed.
 	// +optional
 	Targets []string `json:"targets,omitempty"`
-	// What the targets must answer instead of having completed.
+	// Probes that the targets must pass instead of completing.
 	// +optional
 	Probe *Probe `json:"probe,omitempty"`
 }
 
-// Probe asks the pods of the targets.
+// Probe checks the pods of the targets.
 type Probe struct {
-	// Requests that must be answered.
+	// HTTP requests that must succeed.
 	// +optional
 	HTTPGetList []HTTPGet `json:"httpGetList,omitempty"`
-	// Ports that must take connections.
+	// Ports that must accept connections.
 	// +optional
 	TCPSocketList []TCPSocket `json:"tcpSocketList,omitempty"`
 	// Tasks that must be in a phase.
@@ -97,7 +97,7 @@ type Probe struct {
 	TaskStatusList []TaskStatus `json:"taskStatusList,omitempty"`
 }
 
-// HTTPGet is a request that a task must answer.
+// HTTPGet is an HTTP probe of a task's pods.
 type HTTPGet struct {
 	// +optional
 	TaskName string `json:"taskName,omitempty"`
@@ -109,7 +109,7 @@ type HTTPGet struct {
 	HTTPHeader corev1.HTTPHeader `json:"httpHeader,omitempty"`
 }
 
-// TCPSocket is a port of a task that must take connections.
+// TCPSocket is a TCP probe of a task's pods.
 type TCPSocket struct {
 	// +optional
 	TaskName string `json:"taskName,omitempty"`
@@ -124,14 +124,14 @@ type TaskStatus struct {
 	Phase string `json:"phase,omitempty"`
 }
 
-// Patch says how a Job differs from its template.
+// Patch overrides fields of a JobTemplate.
 type Patch struct {
-	// Fields that take the place of the template's.
+	// Fields that override those of the template.
 	// +optional
 	JobSpec batch.JobSpec `json:"jobSpec,omitempty"`
 }
 
-// Phase is where a flow is in its life.
+// Phase is the lifecycle phase of a flow.
 //
 // +kubebuilder:validation:Enum=Succeed;Terminating;Failed;Running;Pending
 type Phase string
@@ -151,7 +151,7 @@ type State struct {
 	Phase Phase `json:"phase,omitempty"`
 }
 
-// JobFlowStatus is how the Jobs of a flow fare.
+// JobFlowStatus is the current status of a flow and its Jobs.
 type JobFlowStatus struct {
 	// +optional
 	PendingJobs []string `json:"pendingJobs,omitempty"`
@@ -166,18 +166,18 @@ type JobFlowStatus struct {
 	// The name is misspelt in the API.
 	// +optional
 	UnKnowJobs []string `json:"unKnowJobs,omitempty"`
-	// The life of each Job.
+	// Status and phase history of each Job.
 	// +optional
 	JobStatusList []JobStatus `json:"jobStatusList,omitempty"`
-	// Each Job, by its name.
+	// Summary of each Job, by name.
 	// +optional
 	Conditions map[string]Condition `json:"conditions,omitempty"`
-	// The flow itself.
+	// State of the flow.
 	// +optional
 	State State `json:"state,omitempty"`
 }
 
-// JobStatus is the life of one Job of a flow.
+// JobStatus is the status and phase history of one Job of a flow.
 type JobStatus struct {
 	// +optional
 	Name string `json:"name,omitempty"`
@@ -203,7 +203,7 @@ type RunningHistory struct {
 	State batch.JobPhase `json:"state,omitempty"`
 }
 
-// Condition is one Job of a flow in a few words.
+// Condition summarizes one Job of a flow.
 type Condition struct {
 	// +optional
 	Phase batch.JobPhase `json:"phase,omitempty"`
@@ -215,7 +215,7 @@ type Condition struct {
 	TaskStatusCount map[string]batch.TaskState `json:"taskStatusCount,omitempty"`
 }
 
-// JobTemplate is what Jobs of flows are made from.
+// JobTemplate is a template for the Jobs of JobFlows.
 //
 // +kubebuilder:object:root=true
 // +kubebuilder:resource:path=jobtemplates,shortName=jt
@@ -228,7 +228,7 @@ type JobTemplate struct {
 	// Spec of the Jobs.
 	// +optional
 	Spec batch.JobSpec `json:"spec,omitempty"`
-	// Which Jobs were made from it.
+	// Jobs that were created from this template.
 	// +optional
 	Status JobTemplateStatus `json:"status,omitempty"`
 }
@@ -244,7 +244,7 @@ type JobTemplateList struct {
 	Items []JobTemplate `json:"items"`
 }
 
-// JobTemplateStatus names the Jobs that were made from a template.
+// JobTemplateStatus lists the Jobs that were created from a template.
 type JobTemplateStatus struct {
 	// +optional
 	JobDependsOnList []string `json:"jobDependsOnList,omitempty"`

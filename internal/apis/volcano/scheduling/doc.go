@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package scheduling has the kinds PodGroup and Queue of the API group scheduling.volcano.sh/v1beta1.
+// Package scheduling defines the PodGroup and Queue types of scheduling.volcano.sh/v1beta1.
 //
 // +groupName=scheduling.volcano.sh
 // +versionName=v1beta1

@@ -8,7 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// PodGroup is a set of pods that are scheduled all together or not at all. Its status is written like the rest of it.
+// PodGroup is a set of pods that are scheduled together or not at all. It has no status subresource.
 //
 // +kubebuilder:object:root=true
 // +kubebuilder:resource:path=podgroups,shortName=pg;podgroup-v1beta1
@@ -22,10 +22,10 @@ type PodGroup struct {
 	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty"`
 
-	// What the group needs.
+	// Scheduling requirements of the group.
 	// +optional
 	Spec PodGroupSpec `json:"spec,omitempty"`
-	// How it fares.
+	// Current status of the group.
 	// +optional
 	Status PodGroupStatus `json:"status,omitempty"`
 }
@@ -41,75 +41,75 @@ type PodGroupList struct {
 	Items []PodGroup `json:"items"`
 }
 
-// PodGroupSpec says what a group needs to be started.
+// PodGroupSpec describes the scheduling requirements of a group.
 type PodGroupSpec struct {
-	// How many pods must be placed together.
+	// Minimum number of pods that must be scheduled together.
 	// +kubebuilder:validation:Minimum=0
 	// +optional
 	MinMember int32 `json:"minMember,omitempty"`
-	// How many pods of each task must be among them.
+	// Minimum number of pods of each task.
 	// +optional
 	MinTaskMember map[string]int32 `json:"minTaskMember,omitempty"`
-	// Queue whose capacity they use.
+	// Queue whose capacity the pods use.
 	// +kubebuilder:default=default
 	// +optional
 	Queue string `json:"queue,omitempty"`
 	// Priority of the group in its queue.
 	// +optional
 	PriorityClassName string `json:"priorityClassName,omitempty"`
-	// What the pods that must be placed together use in sum.
+	// Total resources of the minimum set of pods.
 	// +optional
 	MinResources *corev1.ResourceList `json:"minResources,omitempty"`
-	// How close to each other the pods must be placed.
+	// Network topology constraints for scheduling the pods.
 	// +optional
 	NetworkTopology *NetworkTopologySpec `json:"networkTopology,omitempty"`
-	// Groups within the group.
+	// Policies that divide the group into subgroups.
 	// +optional
 	SubGroupPolicy []SubGroupPolicySpec `json:"subGroupPolicy,omitempty"`
 }
 
-// NetworkTopologyMode says whether a placement must or should be close.
+// NetworkTopologyMode specifies whether a topology constraint is required or preferred.
 //
 // +kubebuilder:validation:Enum=hard;soft
 type NetworkTopologyMode string
 
-// NetworkTopologySpec says how close to each other pods must be placed. Tier and tier name exclude each other.
+// NetworkTopologySpec constrains pods to a network tier. The tier number and name are mutually exclusive.
 //
 // +kubebuilder:validation:XValidation:rule="!(has(self.highestTierAllowed) && has(self.highestTierName))",message="must not specify 'highestTierAllowed' and 'highestTierName' in networkTopology simultaneously"
 type NetworkTopologySpec struct {
-	// Whether that is a condition or a wish.
+	// Whether the constraint is required (hard) or preferred (soft).
 	// +kubebuilder:default=hard
 	// +optional
 	Mode NetworkTopologyMode `json:"mode,omitempty"`
-	// The highest tier of the network that the pods may be spread over.
+	// Highest network tier that the pods may span.
 	// +kubebuilder:validation:Minimum=0
 	// +optional
 	HighestTierAllowed *int `json:"highestTierAllowed,omitempty"`
-	// The same, by the name of the tier.
+	// Name of the highest network tier that the pods may span.
 	// +kubebuilder:validation:MaxLength=253
 	// +optional
 	HighestTierName string `json:"highestTierName,omitempty"`
 }
 
-// SubGroupPolicySpec splits pods of a group into groups of their own.
+// SubGroupPolicySpec divides the pods of a group into subgroups.
 type SubGroupPolicySpec struct {
 	// Name of the policy; for the tasks of a Job, that of the task.
 	// +optional
 	Name string `json:"name,omitempty"`
-	// How close to each other the pods of one subgroup must be placed.
+	// Network topology constraints for the pods of one subgroup.
 	// +optional
 	NetworkTopology *NetworkTopologySpec `json:"networkTopology,omitempty"`
-	// How many pods a subgroup has.
+	// Number of pods in a subgroup.
 	// +kubebuilder:default=1
 	// +kubebuilder:validation:Minimum=1
 	// +optional
 	SubGroupSize *int32 `json:"subGroupSize,omitempty"`
-	// How many subgroups must be placed.
+	// Minimum number of subgroups that must be scheduled.
 	// +kubebuilder:default=0
 	// +kubebuilder:validation:Minimum=0
 	// +optional
 	MinSubGroups *int32 `json:"minSubGroups,omitempty"`
-	// Which pods the policy is about.
+	// Selects the pods to which the policy applies.
 	// +optional
 	LabelSelector *metav1.LabelSelector `json:"labelSelector,omitempty"`
 	// Pods with equal values of these labels form a subgroup.
@@ -118,7 +118,7 @@ type SubGroupPolicySpec struct {
 	MatchLabelKeys []string `json:"matchLabelKeys,omitempty"`
 }
 
-// PodGroupPhase is where a group is in its life.
+// PodGroupPhase is the lifecycle phase of a group.
 //
 // +kubebuilder:validation:Enum=Pending;Running;Unknown;Inqueue;Completed
 type PodGroupPhase string
@@ -143,43 +143,43 @@ const (
 	GroupScheduled     PodGroupConditionType = "Scheduled"
 )
 
-// PodGroupCondition is something that the scheduler has found out.
+// PodGroupCondition is a condition that the scheduler reports.
 type PodGroupCondition struct {
-	// What it is about.
+	// Type of the condition.
 	// +optional
 	Type PodGroupConditionType `json:"type,omitempty"`
-	// Whether it holds.
+	// Status of the condition.
 	// +optional
 	Status corev1.ConditionStatus `json:"status,omitempty"`
-	// The scheduling session that has found it out.
+	// ID of the scheduling session that set the condition.
 	// +optional
 	TransitionID string `json:"transitionID,omitempty"`
-	// Since when.
+	// Time of the last transition.
 	// +optional
 	LastTransitionTime metav1.Time `json:"lastTransitionTime,omitzero"`
-	// Why, in a word: PodFailed, PodDeleted, NotEnoughResources, NotEnoughTasks, NotEnoughPodsOfTask.
+	// Machine-readable reason: PodFailed, PodDeleted, NotEnoughResources, NotEnoughTasks or NotEnoughPodsOfTask.
 	// +optional
 	Reason string `json:"reason,omitempty"`
-	// Why, for people.
+	// Human-readable details.
 	// +optional
 	Message string `json:"message,omitempty"`
 }
 
-// PodGroupStatus is how a group fares.
+// PodGroupStatus is the current status of a group.
 type PodGroupStatus struct {
-	// Where it is.
+	// Current phase.
 	// +optional
 	Phase PodGroupPhase `json:"phase,omitempty"`
-	// What the scheduler has found out.
+	// Conditions that the scheduler reports.
 	// +optional
 	Conditions []PodGroupCondition `json:"conditions,omitempty"`
-	// Pods that run.
+	// Number of running pods.
 	// +optional
 	Running int32 `json:"running,omitempty"`
-	// Pods that have succeeded.
+	// Number of succeeded pods.
 	// +optional
 	Succeeded int32 `json:"succeeded,omitempty"`
-	// Pods that have failed.
+	// Number of failed pods.
 	// +optional
 	Failed int32 `json:"failed,omitempty"`
 }

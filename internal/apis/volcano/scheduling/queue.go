@@ -7,7 +7,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// Queue is a share of the cluster that Jobs use, with others above and below it.
+// Queue is a share of the cluster's resources for Jobs. Queues form a hierarchy.
 //
 // +kubebuilder:object:root=true
 // +kubebuilder:resource:path=queues,scope=Cluster,shortName=q;queue-v1beta1
@@ -18,10 +18,10 @@ type Queue struct {
 	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty"`
 
-	// What it may use.
+	// Resource limits and scheduling settings of the queue.
 	// +optional
 	Spec QueueSpec `json:"spec,omitempty"`
-	// How it fares.
+	// Current status of the queue.
 	// +optional
 	Status QueueStatus `json:"status,omitempty"`
 }
@@ -48,43 +48,43 @@ const (
 	DequeueTraverse DequeueStrategy = "traverse" // those that there is room for
 )
 
-// QueueSpec says what a queue may use.
+// QueueSpec describes the resource limits and scheduling settings of a queue.
 type QueueSpec struct {
-	// Share of the cluster beside the other queues.
+	// Share of the cluster relative to other queues.
 	// +kubebuilder:default=1
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=65535
 	// +optional
 	Weight int32 `json:"weight,omitempty"`
-	// The most that it may use.
+	// Upper limit of the resources that the queue may use.
 	// +optional
 	Capability corev1.ResourceList `json:"capability,omitempty"`
-	// Whether other queues may take back what it uses beyond its share.
+	// Whether other queues may reclaim resources that this queue uses beyond its share.
 	// +optional
 	Reclaimable *bool `json:"reclaimable,omitempty"`
 	// Other clusters that its Jobs may run in.
 	// +optional
 	ExtendClusters []Cluster `json:"extendClusters,omitempty"`
-	// What is kept free for it.
+	// Resources reserved for the queue.
 	// +optional
 	Guarantee Guarantee `json:"guarantee,omitempty"`
-	// Groups of nodes that its pods may or should use.
+	// Node group affinity of the queue's pods.
 	// +optional
 	Affinity *Affinity `json:"affinity,omitempty"`
-	// Kind of queue; free text.
+	// Type of the queue, as free text.
 	// +optional
 	Type string `json:"type,omitempty"`
-	// The queue above it; "root" is above all.
+	// Name of the parent queue. The top of the hierarchy is "root".
 	// +optional
 	Parent string `json:"parent,omitempty"`
-	// What it should have when others want the rest.
+	// Resources to which the queue is entitled under contention.
 	// +optional
 	Deserved corev1.ResourceList `json:"deserved,omitempty"`
-	// Which queue comes first.
+	// Priority relative to other queues.
 	// +kubebuilder:validation:Minimum=0
 	// +optional
 	Priority int32 `json:"priority,omitempty"`
-	// Which of its groups comes first.
+	// Strategy for choosing the next PodGroup to admit.
 	// +kubebuilder:default=traverse
 	// +optional
 	DequeueStrategy DequeueStrategy `json:"dequeueStrategy,omitempty"`
@@ -95,42 +95,42 @@ type Cluster struct {
 	// Name of the cluster.
 	// +optional
 	Name string `json:"name,omitempty"`
-	// Share beside the others.
+	// Share relative to the other clusters.
 	// +optional
 	Weight int32 `json:"weight,omitempty"`
-	// What it has.
+	// Capacity of the cluster.
 	// +optional
 	Capacity corev1.ResourceList `json:"capacity,omitempty"`
 }
 
-// Guarantee is what is kept free for a queue.
+// Guarantee describes the resources reserved for a queue.
 type Guarantee struct {
-	// How much.
+	// Reserved resources.
 	// +optional
 	Resource corev1.ResourceList `json:"resource,omitempty"`
 }
 
 // Affinity says which groups of nodes the pods of a queue use.
 type Affinity struct {
-	// Groups to be near.
+	// Node groups to use.
 	// +optional
 	NodeGroupAffinity *NodeGroupAffinity `json:"nodeGroupAffinity,omitempty"`
-	// Groups to stay away from.
+	// Node groups to avoid.
 	// +optional
 	NodeGroupAntiAffinity *NodeGroupAffinity `json:"nodeGroupAntiAffinity,omitempty"`
 }
 
 // NodeGroupAffinity names groups of nodes.
 type NodeGroupAffinity struct {
-	// That is a condition.
+	// Node groups for which the rule is required.
 	// +optional
 	RequiredDuringSchedulingIgnoredDuringExecution []string `json:"requiredDuringSchedulingIgnoredDuringExecution,omitempty"`
-	// That is a wish.
+	// Node groups for which the rule is preferred.
 	// +optional
 	PreferredDuringSchedulingIgnoredDuringExecution []string `json:"preferredDuringSchedulingIgnoredDuringExecution,omitempty"`
 }
 
-// QueueState says whether a queue takes Jobs.
+// QueueState specifies whether a queue accepts Jobs.
 //
 // +kubebuilder:validation:Enum=Open;Closed;Closing;Unknown
 type QueueState string
@@ -143,40 +143,40 @@ const (
 	QueueUnknown QueueState = "Unknown"
 )
 
-// QueueStatus is how a queue fares.
+// QueueStatus is the current status of a queue.
 type QueueStatus struct {
-	// Whether it takes Jobs.
+	// Whether the queue accepts Jobs.
 	// +optional
 	State QueueState `json:"state,omitempty"`
-	// Groups of which some pods run and others cannot be placed.
+	// Number of PodGroups with both running and unschedulable pods.
 	// +optional
 	Unknown int32 `json:"unknown,omitempty"`
-	// Groups that wait for room.
+	// Number of PodGroups that are waiting for admission.
 	// +optional
 	Pending int32 `json:"pending,omitempty"`
-	// Groups that run.
+	// Number of running PodGroups.
 	// +optional
 	Running int32 `json:"running,omitempty"`
-	// Groups that may be placed.
+	// Number of admitted PodGroups that are not running yet.
 	// +optional
 	Inqueue int32 `json:"inqueue,omitempty"`
-	// Groups that have ended.
+	// Number of completed PodGroups.
 	// +optional
 	Completed int32 `json:"completed,omitempty"`
-	// What is kept free.
+	// Current resource reservation.
 	// +optional
 	Reservation Reservation `json:"reservation,omitempty"`
-	// What its pods use.
+	// Resources allocated to the queue's pods.
 	// +optional
 	Allocated corev1.ResourceList `json:"allocated,omitempty"`
 }
 
-// Reservation is what is kept free for a queue.
+// Reservation is the current resource reservation of a queue.
 type Reservation struct {
-	// On which nodes.
+	// Nodes on which resources are reserved.
 	// +optional
 	Nodes []string `json:"nodes,omitempty"`
-	// How much.
+	// Reserved resources.
 	// +optional
 	Resource corev1.ResourceList `json:"resource,omitempty"`
 }

@@ -1,4 +1,4 @@
-# A script from a ConfigMap, a password from a Secret, scratch space, and what the pod knows of itself.
+# Uses a script from a ConfigMap, a password from a Secret, an emptyDir volume and the downward API.
 apiVersion: v1
 kind: ConfigMap
 metadata:

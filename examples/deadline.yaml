@@ -1,4 +1,4 @@
-# Meant to fail: it works for longer than it may. `make demo` expects Failed, reason DeadlineExceeded.
+# Fails on purpose by exceeding activeDeadlineSeconds. `make demo` expects Failed, reason DeadlineExceeded.
 apiVersion: batch/v1
 kind: Job
 metadata:

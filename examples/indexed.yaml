@@ -1,4 +1,4 @@
-# Five pieces of work, two at a time; each pod knows its index.
+# An Indexed Job with five completions, two at a time. Each pod reads its index from $JOB_COMPLETION_INDEX.
 apiVersion: batch/v1
 kind: Job
 metadata:

@@ -1,5 +1,5 @@
-# The Job of the Kubernetes documentation: 2,000 digits of pi. It says bigfloat where the documentation says bignum, which Debian 12's
-# perl cannot compute so many digits with.
+# The example Job from the Kubernetes documentation, which computes 2,000 digits of pi. It uses bigfloat instead of
+# bignum, with which Debian 12's perl cannot compute that many digits.
 apiVersion: batch/v1
 kind: Job
 metadata:

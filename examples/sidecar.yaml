@@ -1,4 +1,4 @@
-# A sidecar that writes a log for as long as the work goes on. It does not keep the Job from completing.
+# A logging sidecar runs alongside the main container. It does not keep the Job from completing.
 apiVersion: batch/v1
 kind: Job
 metadata:

@@ -77,7 +77,7 @@ func defaultQueue(raw []byte) (Answer, error) {
 		return Answer{}, err
 	}
 	if err := json.Unmarshal(raw, &given); err != nil {
-		return Answer{}, fmt.Errorf("reading the spec of the Queue of the request: %w", err)
+		return Answer{}, fmt.Errorf("decoding the Queue spec in the request: %w", err)
 	}
 	next := q.DeepCopy()
 	queue.Default(next)

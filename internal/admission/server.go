@@ -144,7 +144,7 @@ func (s *Server) Run(ctx context.Context) error {
 		case !known:
 			known = true
 			close(s.ready)
-			s.log.Info("Webhooks are served", "address", s.listener.Addr().String())
+			s.log.Info("Serving webhooks", "address", s.listener.Addr().String())
 		}
 		if err := s.awaitRefresh(ctx, wait, peerChecks, failed); err != nil || ctx.Err() != nil {
 			return err

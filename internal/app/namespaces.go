@@ -113,7 +113,7 @@ func (s *selection) run(ctx context.Context, work func(ctx context.Context, name
 			return nil
 		default:
 		}
-		s.log.Info("Working in namespaces", "namespaces", strings.Join(allowed, ","))
+		s.log.Info("Reconciling selected namespaces", "namespaces", strings.Join(allowed, ","))
 		more, left, err := s.runUntilChange(ctx, allowed, denied, work)
 		if err != nil || slices.Equal(more, allowed) {
 			return err

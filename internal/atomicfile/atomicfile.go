@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package atomicfile replaces a file as a whole: whoever reads it, and whoever comes after a crash, sees all of the old
-// content or all of the new.
+// Package atomicfile replaces files atomically. Readers see either the old or the new content, even after a crash.
 package atomicfile
 
 import (

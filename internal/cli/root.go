@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package cli puts the commands of the drover binary together and runs one of them. Each command is a package of its
-// own below this one; command holds what they share. Nothing here imports the embedded control plane: commands that
-// need it are handed in by main. Start reading at Main.
+// Package cli builds and runs the command tree of the drover binary. Each command is a subpackage, and package command
+// holds what they share. It does not import the embedded control plane: main passes in the commands that need it. Start
+// reading at Main.
 package cli
 
 import (
@@ -140,7 +140,7 @@ func NewRoot(f *command.Factory, deps Deps) *cobra.Command {
 		Short: "Run batch workloads on Kubernetes or on a single machine",
 		Long: `Drover runs Kubernetes Jobs, CronJobs and Volcano Jobs, in a cluster or on a single machine.
 
-"drover up" starts a standalone cluster here, with the real Kubernetes API. All other commands talk to it, unless
+"drover up" starts a standalone cluster here, with the real Kubernetes API. All other commands connect to it, unless
 --kubeconfig or --context names another cluster.`,
 		Version:       release.Name(Name, deps.Version),
 		SilenceErrors: true,
@@ -218,7 +218,7 @@ func NewRoot(f *command.Factory, deps Deps) *cobra.Command {
 	root.InitDefaultHelpCmd()
 	for _, cmd := range root.Commands() {
 		if cmd.Name() == helpName { // cobra's own takes anything, and ends well
-			cmd.Long = "Explain a command: its arguments, flags and exit codes.\n\n" + command.ExitCodesHelp(command.ExitOK, command.ExitUsage)
+			cmd.Long = "Show a command's arguments, flags and exit codes.\n\n" + command.ExitCodesHelp(command.ExitOK, command.ExitUsage)
 			cmd.Example = "  drover help wait"
 			cmd.Args = func(_ *cobra.Command, args []string) error { return unknownCommand(root, args) }
 		}
@@ -227,7 +227,7 @@ func NewRoot(f *command.Factory, deps Deps) *cobra.Command {
 	root.AddCommand(&cobra.Command{
 		Use:   "exit-codes",
 		Short: "Exit codes of the commands",
-		Long:  command.ExitCodesHelp() + "\nkubectl's own are passed on.",
+		Long:  command.ExitCodesHelp() + "\n\"drover kubectl\" returns kubectl's exit codes.",
 	})
 	checkUsage(root)
 	return root
@@ -280,7 +280,7 @@ func unknownCommand(root *cobra.Command, args []string) error {
 	for _, c := range root.Commands() {
 		names = append(names, append(c.Aliases, c.Name())...)
 	}
-	problem := &command.Error{Err: fmt.Errorf("there is no command %q", unknown), Meant: suggest.Near(unknown, names), Code: command.ExitUsage}
+	problem := &command.Error{Err: fmt.Errorf("unknown command %q", unknown), Meant: suggest.Near(unknown, names), Code: command.ExitUsage}
 	switch {
 	case kubectl.Knows(unknown):
 		problem.Meant, problem.Try = nil, []string{strings.Join(slices.Concat([]string{Name, kubectl.Name}, args[at:]), " ")}

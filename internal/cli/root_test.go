@@ -25,7 +25,7 @@ func transcript(ctx context.Context, deps Deps, args ...string) string {
 
 // up stands for a command of the plane.
 func up(f *command.Factory) *cobra.Command {
-	return &cobra.Command{Use: "up", Short: "Start a plane on this machine", RunE: func(cmd *cobra.Command, _ []string) error {
+	return &cobra.Command{Use: "up", Short: "Start a standalone cluster on this machine", RunE: func(cmd *cobra.Command, _ []string) error {
 		<-cmd.Context().Done()
 		return cmd.Context().Err()
 	}}

@@ -38,7 +38,7 @@ const DefaultGangOvercommit = 1.2
 func (c *Controllers) SetGates(gates map[string]bool) error {
 	for name, on := range gates {
 		if name != GateWorkloadWithJob {
-			return fmt.Errorf("--feature-gates: %q is not known; known is %s", name, GateWorkloadWithJob)
+			return fmt.Errorf("--feature-gates: unknown feature gate %q; use %s", name, GateWorkloadWithJob)
 		}
 		c.Groups = on
 	}
@@ -108,16 +108,16 @@ const (
 func (c Controllers) Validate() error {
 	var errs []error
 	if c.Manage != "" && c.Manage != ManageAll && c.Manage != ManageMarked {
-		errs = append(errs, fmt.Errorf("--manage: %q is not known; use %q or %q", c.Manage, ManageAll, ManageMarked))
+		errs = append(errs, fmt.Errorf("--manage: unknown value %q; use %q or %q", c.Manage, ManageAll, ManageMarked))
 	}
 	for _, name := range c.Enabled {
 		if bare := strings.TrimPrefix(name, "-"); bare != "*" && !slices.Contains(ControllerNames, bare) {
-			errs = append(errs, fmt.Errorf("--controllers: %q is not known; known are %s", bare, strings.Join(ControllerNames, ", ")))
+			errs = append(errs, fmt.Errorf("--controllers: unknown controller %q; valid names are %s", bare, strings.Join(ControllerNames, ", ")))
 		}
 	}
 	errs = append(errs, validNamespaces(c.Namespaces)...)
 	if c.Gang != "" && c.Gang != GangVolcano && c.Gang != GangNative && c.Gang != GangNone {
-		errs = append(errs, fmt.Errorf("--gang: %q is not known; use %q, %q or %q", c.Gang, GangVolcano, GangNative, GangNone))
+		errs = append(errs, fmt.Errorf("--gang: unknown value %q; use %q, %q or %q", c.Gang, GangVolcano, GangNative, GangNone))
 	}
 	if f := c.GangOvercommit; f != nil && *f != 0 && (*f < 1 || math.IsNaN(*f) || math.IsInf(*f, 0)) {
 		errs = append(errs, fmt.Errorf("--gang-overcommit: %v is invalid; use a number of at least 1, or 0 to disable the capacity check", *f))

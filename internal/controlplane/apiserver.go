@@ -171,7 +171,7 @@ func replaceHooks(config *genericapiserver.Config, loopback *rest.Config, fail f
 	config.DisabledPostStartHooks.Insert(replacedHooks...)
 	return config.AddPostStartHook(bootstrapHook, func(ctx genericapiserver.PostStartHookContext) error {
 		if err := bootstrap(ctx, client); err != nil {
-			fail(fmt.Errorf("writing the first objects: %w", err))
+			fail(fmt.Errorf("creating the bootstrap objects: %w", err))
 			<-ctx.Done() // returning the error would end the process on the spot
 		}
 		return nil

@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package controlplane runs etcd, kube-apiserver, kube-scheduler and the upstream controllers that everything in the API
-// relies on, all real and all in this process.
+// Package controlplane runs etcd, kube-apiserver, kube-scheduler and the essential upstream controllers in this
+// process.
 //
-// It is the only package that links them, so the only one that takes minutes to compile. It knows nothing of Jobs: the
-// controllers of this project, like the node, are clients of what runs here. It must never link Kubernetes' own loops for
-// Jobs, CronJobs and finished Jobs.
+// It is the only package that links them, and takes minutes to compile. Drover's controllers and the node are its
+// clients. It must never link the upstream Job, CronJob and TTL-after-finished controllers.
 //
 // The components keep global state (feature gates, logging, metrics, storage), so a process can run one Plane, once.
 //

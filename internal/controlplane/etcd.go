@@ -126,7 +126,7 @@ func socketURL(path string) (*url.URL, error) {
 	}
 	dir, err := syscall.Open(filepath.Dir(path), syscall.O_RDONLY|syscall.O_DIRECTORY|syscall.O_CLOEXEC, 0)
 	if err != nil {
-		return nil, fmt.Errorf("opening the directory of the store's socket: %w", err)
+		return nil, fmt.Errorf("opening the directory of etcd's socket: %w", err)
 	}
 	return &url.URL{Scheme: "unix", Path: fmt.Sprintf("/proc/self/fd/%d/%s", dir, filepath.Base(path))}, nil
 }

@@ -74,7 +74,7 @@ func runScheduler(ctx context.Context, config *rest.Config, synced chan<- struct
 		return fmt.Errorf("building kube-scheduler: %w", err)
 	}
 	if err := broadcaster.StartRecordingToSinkWithContext(ctx); err != nil {
-		return fmt.Errorf("starting the events of kube-scheduler: %w", err)
+		return fmt.Errorf("starting the event broadcaster of kube-scheduler: %w", err)
 	}
 	factory.Start(informerCtx.Done())
 	dynamicFactory.Start(informerCtx.Done())

@@ -116,7 +116,7 @@ func (c Config) withDefaults() (Config, error) {
 	if c.Name == "" {
 		host, err := os.Hostname()
 		if err != nil {
-			return c, fmt.Errorf("finding the name of this machine: %w", err)
+			return c, fmt.Errorf("reading the host name: %w", err)
 		}
 		c.Name = strings.ToLower(strings.TrimSpace(host))
 	}

@@ -98,7 +98,7 @@ func identify(labels map[string]string) (identity, error) {
 		imageName: labels[labelImageName],
 	}
 	if i.uid == "" || i.container == "" {
-		return i, fmt.Errorf("labels name no container of a pod")
+		return i, fmt.Errorf("the labels do not identify a pod's container")
 	}
 	var err error
 	if i.attempt, err = number(labelAttempt); err != nil {

@@ -30,7 +30,7 @@ func (n *Node) findContainers() {
 	for _, status := range n.rt.List() {
 		id, err := identify(status.Spec.Labels)
 		if err != nil {
-			n.log.Warn("The runtime has a container that is not a pod's", "id", status.Spec.ID, "err", err)
+			n.log.Warn("The runtime has a container that belongs to no pod", "id", status.Spec.ID, "err", err)
 			continue
 		}
 		found[id.uid] = append(found[id.uid], status)

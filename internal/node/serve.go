@@ -40,7 +40,7 @@ func servingConfig(base *tls.Config, clients []string) (*tls.Config, error) {
 		return nil, errors.New("configuring the node's API: no CA for client certificates")
 	}
 	if len(base.Certificates) == 0 && base.GetCertificate == nil {
-		return nil, errors.New("configuring the node's API: no certificate to serve with")
+		return nil, errors.New("configuring the node's API: no serving certificate")
 	}
 	c := base.Clone()
 	c.MinVersion = max(c.MinVersion, tls.VersionTLS12)

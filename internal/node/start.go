@@ -175,7 +175,7 @@ func (w *worker) forget(ctx context.Context, pod *corev1.Pod, name string, older
 func (w *worker) postStart(ctx, ended context.Context, pod *corev1.Pod, spec *corev1.Container, id string) {
 	err := w.n.prober.Run(ended, w.target(pod, spec, id, w.n.clock.Now()), spec.Lifecycle.PostStart)
 	if ended.Err() != nil && ctx.Err() == nil {
-		err = errors.New("the container has ended")
+		err = errors.New("the container has exited")
 	}
 	w.mu.Lock()
 	c := w.containers[spec.Name]
@@ -452,7 +452,7 @@ func (n *Node) attempt(pod *corev1.Pod, c *corev1.Container, id identity, status
 // lostMessage says of a container that nobody saw end what there is to say.
 func lostMessage(reason string) string {
 	if reason == "" {
-		reason = "the node was not there to see it"
+		reason = "the node was not running when it exited"
 	}
-	return "The container is gone, and how it ended is not known: " + reason
+	return "The container no longer exists, and its exit status is unknown: " + reason
 }

@@ -54,7 +54,7 @@ func portError(ip net.IP, port int, err error) error {
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
 		return &Error{
-			Doing: doing, Err: fmt.Errorf("port %d is taken by another process", port),
+			Doing: doing, Err: fmt.Errorf("port %d is in use by another process", port),
 			Try: []string{"--port 0, which finds a free one", fmt.Sprintf("ss -ltnp 'sport = :%d'   # shows the process", port)},
 		}
 	case errors.Is(err, syscall.EADDRNOTAVAIL):

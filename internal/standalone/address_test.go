@@ -30,7 +30,7 @@ func TestListen(t *testing.T) {
 		"another one if somebody has the last":        {last: takenPort, moved: true},
 		"the one that was asked for":                  {port: freePort, want: freePort},
 		"the one that was asked for, not the last":    {port: freePort, last: 1, want: freePort, moved: true},
-		"none if somebody has what was asked for":     {port: takenPort, last: freePort, err: "is taken by another process"},
+		"none if somebody has what was asked for":     {port: takenPort, last: freePort, err: "is in use by another process"},
 		"none on an address that the machine has not": {ip: net.IPv4(192, 0, 2, 1), err: "this machine has no address 192.0.2.1"},
 	}
 	for name, tc := range cases {

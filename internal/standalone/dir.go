@@ -314,7 +314,7 @@ func (o *openDir) complete(ephemeral bool, nodeName string, made bool) error {
 	}
 	o.format = f
 	if info, err := os.Stat(string(o.Dir)); known && err == nil && info.Mode().Perm() != 0o700 {
-		o.notes = append(o.notes, fmt.Sprintf("%s was open to others (%v): it is private again", o.Dir, info.Mode().Perm()))
+		o.notes = append(o.notes, fmt.Sprintf("%s was accessible to other users (%v); restored its private permissions", o.Dir, info.Mode().Perm()))
 	}
 	for _, dir := range []string{string(o.Dir), o.Etcd(), o.PKI(), o.path("run"), o.Logs(), o.Node()} {
 		if err := os.MkdirAll(dir, 0o700); err != nil {

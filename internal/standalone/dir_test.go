@@ -110,7 +110,7 @@ func TestOpenTellsThatOthersCouldLookIn(t *testing.T) {
 	}
 	o := mustOpen(t, d, false)
 	defer mustClose(t, o)
-	if len(o.notes) != 1 || !strings.Contains(o.notes[0], "was open to others") {
+	if len(o.notes) != 1 || !strings.Contains(o.notes[0], "was accessible to other users") {
 		t.Errorf("notes %q, want one about the mode", o.notes)
 	}
 	assertPrivate(t, string(d))

@@ -256,7 +256,7 @@ func (r *run) prepare(ctx context.Context, log io.Writer) error {
 	}
 	port := listener.Addr().(*net.TCPAddr).Port
 	if moved {
-		r.progress.Warn(fmt.Sprintf("the API server has a new port, %d after %d: copies of the kubeconfig must be replaced", port, last.Port))
+		r.progress.Warn(fmt.Sprintf("the API server has a new port, %d instead of %d: copies of the kubeconfig must be replaced", port, last.Port))
 	}
 	nodeName := r.dir.format.NodeName
 	server := (&net.TCPAddr{IP: reach(r.config.BindAddress), Port: port}).String()

@@ -32,7 +32,7 @@ func Stop(ctx context.Context, d Dir, timer clock.WithTicker) (State, error) {
 	if found.PID == 0 {
 		return State{}, &Error{
 			Doing: "stopping the cluster in " + string(d),
-			Err:   errors.New("its process cannot be seen from here; perhaps it runs in a container"),
+			Err:   errors.New("its process is not visible from here; it may be running in a container"),
 			Try:   []string{"drover down where it was started"},
 		}
 	}
@@ -57,9 +57,9 @@ func Stop(ctx context.Context, d Dir, timer clock.WithTicker) (State, error) {
 	}
 	if err := waitGone(ctx, d, found.PID, timer); err != nil {
 		return State{}, &Error{
-			Doing: "stopping the cluster in " + string(d), Err: fmt.Errorf("process %d still runs: %w", found.PID, err),
+			Doing: "stopping the cluster in " + string(d), Err: fmt.Errorf("process %d is still running: %w", found.PID, err),
 			Try: []string{
-				"once more, with a longer --timeout",
+				"the same command with a longer --timeout",
 				fmt.Sprintf("kill -9 %d   # stored data is safe, and the next start adopts running pods", found.PID),
 			},
 		}

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package e2e drives the built binary as a user does. Each *.txtar file is a script: the commands, and the files that
-// they need, among them what they are to print. All scripts share one plane; each has a namespace of its own. `make
-// build` must have left bin/drover. CHECKLIST.md says which of them prove what Volcano's own suites expect.
+// Package e2e tests the built binary as a user runs it, and needs `make build` first. Each *.txtar file is a script
+// with its input files and expected output. The scripts share one standalone cluster, each in its own namespace.
+// CHECKLIST.md maps Volcano's end-to-end cases to these tests.
 //
-// Besides what package testscript brings, a script may say:
+// Scripts can use these commands in addition to those of package testscript:
 //
 //	drover ARGS...          run drover in the namespace of the script
 //	exits CODE ARGS...      the same, and drover exits with CODE

@@ -459,7 +459,7 @@ func (x *trial) toldOf(reason, text string) bool {
 // asksWebhooks reports whether the API server asks the webhooks of that controller.
 func (x *trial) asksWebhooks(c *kept) bool {
 	x.t.Helper()
-	_, rest, served := strings.Cut(c.output.String(), `msg="Webhooks are served"`)
+	_, rest, served := strings.Cut(c.output.String(), `msg="Serving webhooks"`)
 	_, rest, addressed := strings.Cut(rest, "address=")
 	if !served || !addressed {
 		return false

@@ -126,7 +126,7 @@ func TestWorkIsDoneInSelectedNamespacesOnly(t *testing.T) {
 	says := func(text string) func() bool {
 		return func() bool { return strings.Contains(r.output.String(), text) }
 	}
-	eventually("the webhooks", says("Webhooks are served"))
+	eventually("the webhooks", says("Serving webhooks"))
 	eventually("a word about the namespace that does not exist", says("Skipping a selected namespace until it exists and grants permissions"))
 	eventually("the queue default", func() bool { _, err := run("get", "queue", "default"); return err == nil })
 
@@ -175,7 +175,7 @@ func TestWorkIsDoneInSelectedNamespacesOnly(t *testing.T) {
 
 	// A namespace that is made later, with its roles, is worked in from then on.
 	open("later")
-	eventually("work in the namespace that was made later", says("Working in namespaces\" namespaces=a,later"))
+	eventually("work in the namespace that was made later", says("Reconciling selected namespaces\" namespaces=a,later"))
 	kubectl("apply", "-n", "later", "-f", manifest)
 	await("later", 4)
 

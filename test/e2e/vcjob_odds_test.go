@@ -140,7 +140,7 @@ func tryAdmission(t *testing.T, kube kubernetes.Interface, vc *client.Client) {
 		"negative replicas":             {"tasks: [{name: a, replicas: -1, template: T}]", []string{"spec.tasks[0].replicas", "should be greater than or equal to 0"}},
 		"negative minimum of a task":    {"tasks: [{name: a, replicas: 1, minAvailable: -1, template: T}]", []string{"spec.tasks[0].minAvailable", "should be greater than or equal to 0"}},
 		"a minimum beyond replicas":     {"minAvailable: 1, tasks: [{name: a, replicas: 1, minAvailable: 2, template: T}]", []string{"'minAvailable' is greater than 'replicas' in task: a, job: j"}},
-		"more pods than can be":         {"tasks: [{name: a, replicas: 2147483647, template: T}]", []string{"spec.tasks: 2147483647 pods are more than the 1000000"}},
+		"more pods than can be":         {"tasks: [{name: a, replicas: 2147483647, template: T}]", []string{"spec.tasks: 2147483647 pods exceed the limit of 1000000"}},
 		"a policy about nothing":        {"policies: [{action: AbortJob}], " + one, []string{"either event and exitCode should be specified"}},
 		"a policy without an action":    {"policies: [{event: PodFailed}], " + one, []string{"invalid policy action"}},
 		"an unknown event":              {"policies: [{event: PodExploded, action: AbortJob}], " + one, []string{"spec.policies[0].event", "Unsupported value"}},
@@ -509,7 +509,7 @@ func makeThousands(pl *plane.Plane, p *vcPlay) {
 	p.must(err)
 	memory := regexp.MustCompile(`VmHWM:\s*(\d+) kB`).FindSubmatch(status)
 	if memory == nil {
-		p.t.Fatal("the kernel does not tell how much memory the plane has used")
+		p.t.Fatal("the kernel does not report how much memory the plane has used")
 	}
 	most, err := strconv.Atoi(string(memory[1]))
 	p.must(err)
@@ -557,7 +557,7 @@ func serveBehindService(t *testing.T, p *plane.Plane) {
 		})
 		address := ""
 		await(t, p, "the webhooks of drover-controller", func(kubernetes.Interface) (bool, error) {
-			if m := regexp.MustCompile(`Webhooks are served.* address=(\S+)`).FindStringSubmatch(out.String()); m != nil {
+			if m := regexp.MustCompile(`Serving webhooks.* address=(\S+)`).FindStringSubmatch(out.String()); m != nil {
 				address = m[1]
 			}
 			return address != "", nil

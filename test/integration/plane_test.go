@@ -443,7 +443,7 @@ func TestAPortThatSomebodyHas(t *testing.T) {
 	port := strconv.Itoa(listener.Addr().(*net.TCPAddr).Port)
 	dir := filepath.Join(t.TempDir(), "plane")
 	text := fails(t, plane.Command(t, "--data-dir", dir, "up", "--port", port))
-	if want := "port " + port + " is taken by another process"; !strings.Contains(text, want) {
+	if want := "port " + port + " is in use by another process"; !strings.Contains(text, want) {
 		t.Errorf("it says %q, want %q", text, want)
 	}
 }

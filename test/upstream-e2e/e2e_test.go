@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package upstreame2e builds Kubernetes' own end-to-end specs, as they are in the module k8s.io/kubernetes, into one test
-// binary. It is a module of its own, because the specs need much that Drover does not. hack/upstream-e2e.sh runs it.
+// Package upstreame2e builds the unmodified end-to-end specs of k8s.io/kubernetes into one test binary, which
+// hack/upstream-e2e.sh runs. It is a separate module, which keeps their dependencies out of Drover's.
 package upstreame2e
 
 import (

@@ -66,7 +66,7 @@ If the workload was already retried, the command fails and names the latest retr
   # Resume a flow at its failed step
   drover retry jobflow/nightly --failed`,
 	})
-	cmd.Flags().BoolVar(&failed, "failed", false, `run only the failed part (required; "drover rerun" runs everything)`)
+	cmd.Flags().BoolVar(&failed, "failed", false, `Run only the failed part (required; "drover rerun" runs everything)`)
 	parse := cmd.Args
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		if err := parse(cmd, args); err != nil {
@@ -113,10 +113,10 @@ func newCommand(o *Options, run func(context.Context, *Options) error, c cobra.C
 	}
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return run(cmd.Context(), o) }
 	flags := cmd.Flags()
-	flags.StringVar(&o.Name, "name", "", "name of the new workload (default: the old name with a numbered suffix)")
-	flags.BoolVar(&o.Wait, "wait", false, "wait for the new workload to finish and exit with its result")
-	flags.DurationVar(&o.Timeout, "timeout", 0, "maximum time to wait (default: no limit)")
-	flags.BoolVar(&o.Logs, "logs", false, "follow the logs of all pods; implies --wait")
+	flags.StringVar(&o.Name, "name", "", "Name of the new workload (default: the old name with a numbered suffix)")
+	flags.BoolVar(&o.Wait, "wait", false, "Wait for the new workload to finish and exit with its result")
+	flags.DurationVar(&o.Timeout, "timeout", 0, "Maximum time to wait (default: no limit)")
+	flags.BoolVar(&o.Logs, "logs", false, "Follow the logs of all pods; implies --wait")
 	o.Output.AddFlags(cmd)
 	return cmd
 }
@@ -178,7 +178,7 @@ func (o *Options) explain(err error) error {
 	case errors.Is(err, job.ErrGoesOn):
 		problem.Try = []string{o.Factory.Line("wait %s", o.Ref.Arg())}
 	case errors.Is(err, job.ErrNothingFailed):
-		problem.Try = []string{o.Factory.Line("rerun %s   # does all of it again", o.Ref.Arg())}
+		problem.Try = []string{o.Factory.Line("rerun %s   # reruns everything", o.Ref.Arg())}
 	}
 	return problem
 }

@@ -42,7 +42,7 @@ func TestCommands(t *testing.T) {
 		"retry of a success": {
 			again.NewRetry,
 			[]string{"done", "--failed"},
-			"", "Error: retrying job.batch/done in namespace \"default\": nothing of it has failed\nTry: drover rerun done   # does all of it again\n", command.ExitFailed, "",
+			"", "Error: retrying job.batch/done in namespace \"default\": it has no failures to retry\nTry: drover rerun done   # reruns everything\n", command.ExitFailed, "",
 		},
 		"retry of what goes on": {
 			again.NewRetry,

@@ -43,7 +43,7 @@ FILE is a file, a directory (recursively with -R), a URL, or - for standard inpu
 This is kubectl apply with all its flags: client-side by default, or --server-side.
 
 ` + command.ExitCodesHelp(command.ExitOK, command.ExitFailed, command.ExitUsage, command.ExitUnreachable),
-		Example: `  # Apply a manifest, a directory and what another program prints
+		Example: `  # Apply a manifest, a directory and the output of another program
   drover apply -f job.yaml
   drover apply -f examples/
   generate-jobs | drover apply -f -`,
@@ -108,7 +108,7 @@ const longest = 400
 func explain(f *command.Factory, err error) error {
 	problem := &command.Error{Doing: "applying", Err: err}
 	if meta.IsNoMatchError(err) {
-		problem.Try = []string{f.Line("kubectl api-resources   # lists the kinds that the cluster knows")}
+		problem.Try = []string{f.Line("kubectl api-resources   # lists the cluster's resource types")}
 	}
 	refusal, ok := errors.AsType[*apierrors.StatusError](err)
 	if !ok || !apierrors.IsInvalid(err) || refusal.Status().Details == nil || len(refusal.Status().Details.Causes) == 0 {
@@ -130,7 +130,7 @@ func explain(f *command.Factory, err error) error {
 		problem.Err = errors.New(strings.Join(reasons, "; "))
 	}
 	if immutable {
-		problem.Try = []string{deletion(f, object) + "   # and then apply again", "another metadata.name, which leaves the old one"}
+		problem.Try = []string{deletion(f, object) + "   # and then apply again", "another metadata.name, to keep the existing object"}
 	}
 	return problem
 }

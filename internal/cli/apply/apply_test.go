@@ -33,12 +33,12 @@ func TestWhatCannotBeAppliedIsToldInFewWords(t *testing.T) {
 		"the template of a Job that is there": {
 			immutable("batch", "Job"),
 			"Error: applying Job \"pi\": spec.template: field is immutable\n" +
-				"Try: drover delete pi   # and then apply again\nTry: another metadata.name, which leaves the old one\n",
+				"Try: drover delete pi   # and then apply again\nTry: another metadata.name, to keep the existing object\n",
 		},
 		"a field of an object that is no work": {
 			immutable("apps", "ReplicaSet"),
 			"Error: applying ReplicaSet \"pi\": spec.template: field is immutable\n" +
-				"Try: drover kubectl delete replicaset pi   # and then apply again\nTry: another metadata.name, which leaves the old one\n",
+				"Try: drover kubectl delete replicaset pi   # and then apply again\nTry: another metadata.name, to keep the existing object\n",
 		},
 		"several objects": {
 			utilerrors.NewAggregate([]error{errors.New("one is bad"), errors.New("another, too")}),

@@ -59,13 +59,13 @@ TIME is 2026-03-29 or "2026-03-29 02:30" (both UTC), 2026-03-29T02:30:00+02:00, 
 		RunE: func(cmd *cobra.Command, _ []string) error { return run(cmd.Context(), o) },
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&from, "from", "", "start of the range, inclusive")
-	flags.StringVar(&to, "to", "", "end of the range, inclusive")
-	flags.IntVar(&o.Request.MaxParallel, "max-parallel", 1, "number of backfill Jobs to run concurrently, at most 100")
-	flags.BoolVar(&o.Request.Rerun, "rerun", false, "also run the times that have already run")
-	flags.BoolVar(&o.DryRun, "dry-run", false, "list the scheduled times without running them")
-	flags.BoolVar(&o.Cancel, "cancel", false, "drop the pending runs; active Jobs continue")
-	flags.BoolVar(&o.Wait, "wait", false, "wait until the backfill has finished, and fail if a run failed")
+	flags.StringVar(&from, "from", "", "Start of the range, inclusive")
+	flags.StringVar(&to, "to", "", "End of the range, inclusive")
+	flags.IntVar(&o.Request.MaxParallel, "max-parallel", 1, "Number of backfill Jobs to run concurrently, at most 100")
+	flags.BoolVar(&o.Request.Rerun, "rerun", false, "Also run the times that have already run")
+	flags.BoolVar(&o.DryRun, "dry-run", false, "List the scheduled times without running them")
+	flags.BoolVar(&o.Cancel, "cancel", false, "Drop the pending runs; active Jobs continue")
+	flags.BoolVar(&o.Wait, "wait", false, "Wait until the backfill has finished, and fail if a run failed")
 	printer.AddRecordFlag(cmd, &o.Output)
 	return cmd
 }
@@ -76,9 +76,9 @@ func (o *Options) parse(args []string) error {
 	case err != nil:
 		return &command.Error{Err: err, Code: command.ExitUsage}
 	case len(refs) != 1:
-		return command.Usagef("backfill takes one CronJob, but there are %d", len(refs))
+		return command.Usagef("backfill takes one CronJob, got %d", len(refs))
 	case o.DryRun && o.Wait:
-		return command.Usagef("--dry-run and --wait exclude each other")
+		return command.Usagef("--dry-run and --wait are mutually exclusive")
 	case o.Output != "" && !o.DryRun:
 		return command.Usagef("--output requires --dry-run")
 	}

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package clitest helps the tests of commands: a factory whose cluster is client-go's fake, jobs and pods in a given
-// state, and golden files. Only tests import it.
+// Package clitest provides helpers for command tests: a Factory with a fake client, Job and pod fixtures, and golden
+// files.
 package clitest
 
 import (
@@ -237,7 +237,7 @@ func Golden(t *testing.T, name, got string) {
 	path := filepath.Join("testdata", name+".golden")
 	if *update {
 		if err := os.MkdirAll("testdata", 0o755); err != nil {
-			t.Fatalf("making testdata: %v", err)
+			t.Fatalf("creating testdata: %v", err)
 		}
 		if err := os.WriteFile(path, []byte(got), 0o644); err != nil {
 			t.Fatalf("updating the golden file: %v", err)

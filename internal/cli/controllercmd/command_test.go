@@ -45,9 +45,9 @@ func TestNamespacesAreSelectedByAFlag(t *testing.T) {
 
 func TestAFlagThatMakesNoSenseIsWrongUsage(t *testing.T) {
 	cases := map[string]struct{ args, want string }{
-		"no namespace":                      {"--namespaces=", "--namespaces: names none"},
+		"no namespace":                      {"--namespaces=", "--namespaces: the list is empty"},
 		"no name":                           {"--namespaces=a,B_c", `--namespaces: "B_c" is not a valid namespace name`},
-		"log format":                        {"--log-format=xml", `--log-format: "xml" is not known`},
+		"log format":                        {"--log-format=xml", `--log-format: unknown value "xml"`},
 		"overcommit":                        {"--gang-overcommit=NaN", "--gang-overcommit: NaN is invalid"},
 		"opt-in without the Job controller": {"--opt-in-webhook-bind-address=:0 --controllers=cronjob", "add job to --controllers"},
 		"a pattern":                         {"--namespaces=a,*", `--namespaces: "*" is not a valid namespace name`},

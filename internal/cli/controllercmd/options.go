@@ -49,17 +49,17 @@ func (o *Options) addControllerFlags(f *pflag.FlagSet) {
 	f.StringVar((*string)(&c.Manage), "manage", string(config.ManageAll), "Jobs and CronJobs to reconcile: all, or marked (those that opted in, as with spec.managedBy: "+job.MarkedManager+")")
 	f.StringSliceVar(&c.Enabled, "controllers", []string{"*"}, "Controllers to run ("+strings.Join(config.ControllerNames, ", ")+"); * means all, -name disables one")
 	f.BoolVar(&o.ConflictCheck, "conflict-check", true, "Exit if another controller reconciles the same objects; keeps inert objects named drover-canary in the lease namespace")
-	f.IntVar(&c.JobWorkers, "concurrent-job-syncs", 0, "Number of Jobs to reconcile concurrently; a namespace below its equal share may exceed it (default 48)")
+	f.IntVar(&c.JobWorkers, "concurrent-job-syncs", 0, "Number of Jobs to reconcile concurrently; one namespace uses at most half the workers, and gets an equal share even if all are busy (default 48)")
 	f.DurationVar(&c.JobBatchPeriod, "job-batch-period", 0, "Longest time that changes to a Job's pod counters are coalesced (default 1s)")
-	f.IntVar(&c.CronJobWorkers, "concurrent-cron-job-syncs", 0, "Number of CronJobs to reconcile concurrently; a namespace below its equal share may exceed it (default 16)")
+	f.IntVar(&c.CronJobWorkers, "concurrent-cron-job-syncs", 0, "Number of CronJobs to reconcile concurrently; one namespace uses at most half the workers, and gets an equal share even if all are busy (default 16)")
 	f.BoolVar(&o.cronJobMetrics, "cronjob-metrics", true, "Export the drover_cronjob_* metrics, which have a series per CronJob")
-	f.IntVar(&c.VCJobWorkers, "concurrent-vcjob-syncs", 0, "Number of Volcano Jobs to reconcile concurrently; a namespace below its equal share may exceed it (default 48)")
+	f.IntVar(&c.VCJobWorkers, "concurrent-vcjob-syncs", 0, "Number of Volcano Jobs to reconcile concurrently; one namespace uses at most half the workers, and gets an equal share even if all are busy (default 48)")
 	f.StringVar((*string)(&c.Gang), "gang", string(config.GangVolcano), "Gang backend: volcano (the Volcano scheduler), native (Drover admits, kube-scheduler schedules gangs; needs the GenericWorkload feature gate) or none (Drover admits, pods are scheduled individually)")
 	c.GangOvercommit = f.Float64("gang-overcommit", config.DefaultGangOvercommit, "With --gang=native, admit gangs up to this multiple of the cluster's capacity; 0 disables the capacity check, for autoscaled clusters")
 	f.StringVar(&c.SchedulerName, "scheduler-name", "", "Default scheduler of Volcano Jobs; plain pods that name it get a PodGroup (default volcano)")
 	f.BoolVar(&c.InstallKinds, "install-crds", false, "Create missing Volcano CRDs and the queues root and default")
 	f.StringVar(&c.NotifyConfig, "notify-config", "", "File that defines notification targets; reloaded when it changes")
-	f.StringVar(&c.NotifyStateSecret, "notify-state-secret", "", "namespace/name of the Secret that holds undelivered notifications (default drover-notify-state in the lease namespace)")
+	f.StringVar(&c.NotifyStateSecret, "notify-state-secret", "", "Secret (namespace/name) that holds undelivered notifications (default drover-notify-state in the lease namespace)")
 	f.Float32Var(&c.QPS, "kube-api-qps", 0, "Client-side limit of API requests per second; 0 relies on API Priority and Fairness")
 	f.Var(flag.NewMapStringBool(&o.gates), "feature-gates", "Feature gates of the Job controller: "+config.GateWorkloadWithJob+"=true creates a Workload and a PodGroup for each Job")
 }
@@ -67,8 +67,8 @@ func (o *Options) addControllerFlags(f *pflag.FlagSet) {
 func (o *Options) addWebhookFlags(f *pflag.FlagSet) {
 	server := func(a *config.Admission, prefix, subject, name string) {
 		f.StringVar(&a.Listen, prefix+"-bind-address", "", "Address of the server for "+subject+"; empty disables it")
-		f.StringVar(&a.Service, prefix+"-service", "", "namespace/name of the Service for "+subject+"; if empty, the API server calls the bind address")
-		f.StringVar(&a.Secret, prefix+"-secret", "", "namespace/name of the TLS Secret for "+subject+" (default kube-system/"+name+"-webhook)")
+		f.StringVar(&a.Service, prefix+"-service", "", "Service (namespace/name) for "+subject+"; if empty, the API server calls the bind address")
+		f.StringVar(&a.Secret, prefix+"-secret", "", "TLS Secret (namespace/name) for "+subject+" (default kube-system/"+name+"-webhook)")
 	}
 	server(&o.Admission, "webhook", "the Volcano webhooks", config.WebhooksName)
 	server(&o.OptIn, "opt-in-webhook", "the namespace opt-in webhook", config.OptInWebhookName)
@@ -104,13 +104,13 @@ func (o *Options) complete(f *pflag.FlagSet) error {
 		o.Controllers.SetGates(o.gates), o.Controllers.Validate(), o.Admission.Validate("--webhook"), o.OptIn.Validate("--opt-in-webhook"), o.Lease.Validate(),
 	}
 	if len(o.Controllers.Namespaces) == 0 && f.Changed("namespaces") {
-		errs = append(errs, errors.New("--namespaces: names none; omit the flag to reconcile all namespaces"))
+		errs = append(errs, errors.New("--namespaces: the list is empty; omit the flag to reconcile all namespaces"))
 	}
 	if o.OptIn.Listen != "" && !o.Controllers.Runs("job") {
 		errs = append(errs, errors.New("--opt-in-webhook-bind-address: opted-in Jobs would never run; add job to --controllers"))
 	}
 	if o.LogFormat != formatText && o.LogFormat != formatJSON {
-		errs = append(errs, fmt.Errorf("--log-format: %q is not known; use %q or %q", o.LogFormat, formatText, formatJSON))
+		errs = append(errs, fmt.Errorf("--log-format: unknown value %q; use %q or %q", o.LogFormat, formatText, formatJSON))
 	}
 	if file := o.Controllers.NotifyConfig; file != "" {
 		if _, err := notify.LoadTargets(file); err != nil {

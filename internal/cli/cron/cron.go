@@ -73,9 +73,9 @@ by daylight saving time within two years; a date does not exist; the run is on t
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE:              func(cmd *cobra.Command, _ []string) error { return run(cmd.Context(), o) },
 	}
-	cmd.Flags().StringVar(&o.Zone, "tz", "", "time zone, as in spec.timeZone (default: UTC)")
-	cmd.Flags().StringVar(&dst, "dst", dst, "daylight saving time rule, as in the annotation drover.dev/dst: upstream, once, skip or both")
-	cmd.Flags().BoolVar(&o.Strict, "strict", false, "exit with 1 if there is a warning")
+	cmd.Flags().StringVar(&o.Zone, "tz", "", "Time zone, as in spec.timeZone (default: UTC)")
+	cmd.Flags().StringVar(&dst, "dst", dst, "Daylight saving time rule, as in the annotation drover.dev/dst: upstream, once, skip or both")
+	cmd.Flags().BoolVar(&o.Strict, "strict", false, "Exit with 1 if there is a warning")
 	return cmd
 }
 
@@ -104,7 +104,7 @@ func RunLint(_ context.Context, o *LintOptions) error {
 	s = s.In(zone).WithDST(o.DST)
 	now := f.Clock.Now().In(zone)
 	out := f.Streams.Out
-	fmt.Fprintf(out, "%s\n    due %s\n", s, s.Describe())
+	fmt.Fprintf(out, "%s\n    runs %s\n", s, s.Describe())
 	warnings := s.Lint(now, now.AddDate(lintYears, 0, 0))
 	for _, w := range warnings {
 		fmt.Fprintf(out, "Warning (%s): %s\n", w.Trap, w.Text)

@@ -54,7 +54,7 @@ func NewCommand(f *command.Factory, run func(context.Context, *Options) error) *
 	o := &Options{
 		Factory: f,
 		Files: &genericclioptions.FileNameFlags{
-			Usage:     "manifests of the objects to delete: FILE, DIRECTORY, URL, or - for standard input",
+			Usage:     "Manifests of the objects to delete: FILE, DIRECTORY, URL, or - for standard input",
 			Filenames: &files, Kustomize: &kustomize, Recursive: &recursive,
 		},
 	}
@@ -93,10 +93,10 @@ deletes them first, and "orphan" keeps them.
 	}
 	o.Pick.AddFlags(cmd)
 	o.Files.AddFlags(cmd.Flags())
-	cmd.Flags().StringVar(&cascade, "cascade", cascade, "deletion propagation policy: background, foreground or orphan")
-	cmd.Flags().BoolVar(&o.Wait, "wait", true, "wait until the object is gone")
-	cmd.Flags().DurationVar(&o.Timeout, "timeout", 0, "maximum time to wait (default: no limit)")
-	cmd.Flags().BoolVar(&o.IgnoreNotFound, "ignore-not-found", false, "treat a missing object as deleted")
+	cmd.Flags().StringVar(&cascade, "cascade", cascade, "Deletion propagation policy: background, foreground or orphan")
+	cmd.Flags().BoolVar(&o.Wait, "wait", true, "Wait until the object is gone")
+	cmd.Flags().DurationVar(&o.Timeout, "timeout", 0, "Maximum time to wait (default: no limit)")
+	cmd.Flags().BoolVar(&o.IgnoreNotFound, "ignore-not-found", false, "Treat a missing object as deleted")
 	return cmd
 }
 

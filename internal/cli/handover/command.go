@@ -45,7 +45,7 @@ stays suspended. If no Drover controller confirms the adoption within --timeout,
   # Print the patch, to commit it to Git
   drover adopt backup --dry-run`,
 	})
-	cmd.Flags().DurationVar(&o.Timeout, "timeout", defaultTimeout, "how long to wait for a Drover controller to confirm; 0 neither waits nor reverts")
+	cmd.Flags().DurationVar(&o.Timeout, "timeout", defaultTimeout, "How long to wait for a Drover controller to confirm; 0 neither waits nor reverts")
 	return cmd
 }
 
@@ -65,7 +65,7 @@ that would drop a queued run, or start one that Drover skipped on purpose.`,
   # Before uninstalling Drover, in each namespace
   drover release --all`,
 	})
-	cmd.Flags().BoolVar(&o.Force, "force", false, "release even if that drops or adds a run")
+	cmd.Flags().BoolVar(&o.Force, "force", false, "Release even if that drops or adds a run")
 	return cmd
 }
 
@@ -75,7 +75,7 @@ func newCommand(o *Options, run func(context.Context, *Options) error, cmd *cobr
 	cmd.Args = func(_ *cobra.Command, args []string) error { return o.parse(args) }
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return run(cmd.Context(), o) }
 	o.Pick.AddFlags(cmd)
-	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "print the patch as YAML instead of applying it")
+	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "Print the patch as YAML instead of applying it")
 	return cmd
 }
 
@@ -84,7 +84,7 @@ func (o *Options) parse(args []string) error {
 	case o.Timeout < 0:
 		return command.Usagef("--timeout %s: must not be negative", o.Timeout)
 	case selects == (len(args) > 0):
-		return command.Usagef("give either CronJob names, --selector or --all")
+		return command.Usagef("specify either CronJob names, --selector or --all")
 	case selects:
 		return o.Pick.Parse([]string{"cronjobs"})
 	}

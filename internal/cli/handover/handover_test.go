@@ -37,7 +37,7 @@ func TestCommands(t *testing.T) {
 		"adopt without a controller": {nil, "adopt c --timeout 1ms", "was reverted", "false,,"},
 		"adopt prints the patch":     {nil, "adopt c --dry-run", "spec:\n  suspend: true\n", "false,,"},
 		"adopt a Volcano CronJob":    {nil, "adopt cronvcjob/c", "only batch/v1", "false,,"},
-		"adopt nothing":              {nil, "adopt", "give either", "false,,"},
+		"adopt nothing":              {nil, "adopt", "specify either", "false,,"},
 		"release":                    {options{suspended, marked}, "release c", "c released", "false,,"},
 		"release keeps a suspension": {options{suspended, marked, paused}, "release c", "c released", "true,,"},
 		"release resumes nothing":    {options{suspended}, "release --all", "not adopted", "true,,"},

@@ -56,8 +56,8 @@ drover.dev/managed=true, and causes are marked "(inferred)".
 		Args:              func(_ *cobra.Command, args []string) error { return o.parse(args) },
 		RunE:              func(cmd *cobra.Command, _ []string) error { return run(cmd.Context(), o) },
 	}
-	cmd.Flags().IntVar(&o.Last, "last", 0, "show only this many of the newest entries")
-	cmd.Flags().BoolVar(&o.UTC, "utc", false, "show times in UTC instead of the schedule's time zone")
+	cmd.Flags().IntVar(&o.Last, "last", 0, "Show only this many of the newest entries")
+	cmd.Flags().BoolVar(&o.UTC, "utc", false, "Show times in UTC instead of the schedule's time zone")
 	printer.AddRecordFlag(cmd, &o.Output)
 	return cmd
 }
@@ -68,11 +68,11 @@ func (o *Options) parse(args []string) error {
 		return &command.Error{Err: err, Code: command.ExitUsage}
 	}
 	if len(refs) != 1 {
-		return command.Usagef("history takes one CronJob, but there are %d", len(refs))
+		return command.Usagef("history takes one CronJob, got %d", len(refs))
 	}
 	o.Ref = refs[0]
 	if o.Last < 0 {
-		return command.Usagef("--last %d: it cannot be negative", o.Last)
+		return command.Usagef("--last %d: must not be negative", o.Last)
 	}
 	if err := printer.CheckRecord(o.Output); err != nil {
 		return &command.Error{Err: err, Code: command.ExitUsage}
@@ -109,7 +109,7 @@ func Run(ctx context.Context, o *Options) error {
 		return printer.Records(f.Streams.Out, o.Output, entries, func(e Entry) string { return e.Due.UTC().Format(time.RFC3339) })
 	}
 	if len(entries) == 0 {
-		f.Printf("%s has not been due yet.\n", o.Ref)
+		f.Printf("%s has had no scheduled run yet.\n", o.Ref)
 		return nil
 	}
 	table := printer.NewTable(f.Streams.Out, []string{"DUE", "OUTCOME", "JOB", "LATENESS", "DURATION", "WHY", "RESULT", "EXIT"})

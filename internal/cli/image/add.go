@@ -95,6 +95,6 @@ Garbage collection keeps loaded images, because they cannot be pulled again.`,
 			return nil
 		},
 	}
-	cmd.Flags().StringVar(&name, "name", "", "store the archive's only image as `REPOSITORY:TAG`")
+	cmd.Flags().StringVar(&name, "name", "", "Store the archive's only image as `REPOSITORY:TAG`")
 	return cmd
 }

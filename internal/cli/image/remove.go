@@ -61,6 +61,6 @@ func (c commands) prune() *cobra.Command {
 			return nil
 		},
 	}
-	cmd.Flags().BoolVarP(&all, "all", "a", false, "also remove images that were loaded from archives")
+	cmd.Flags().BoolVarP(&all, "all", "a", false, "Also remove images that were loaded from archives")
 	return cmd
 }

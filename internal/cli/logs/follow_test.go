@@ -180,7 +180,7 @@ func TestFollow(t *testing.T) {
 				"again-1/main previous": {{text: printed(7, "run 2")}},
 			},
 			args: []string{"again", "--all"}, scenes: []scene{done(onFailure)},
-			out: "run 2\nrun 3\n", err: "Pod again-1: of container main, the log of 2 earlier runs is gone\n",
+			out: "run 2\nrun 3\n", err: "Pod again-1: container main no longer has the logs of 2 earlier runs\n",
 			asks: []string{"again-1/main previous", "again-1/main follow"},
 		},
 		"a log that breaks off is taken up after the last line": {

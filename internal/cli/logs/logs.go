@@ -99,15 +99,15 @@ streams at most 200 containers of a Job at a time.
 		RunE: func(cmd *cobra.Command, _ []string) error { return run(cmd.Context(), o) },
 	}
 	flags := cmd.Flags()
-	flags.BoolVarP(&o.Follow, "follow", "f", false, "stream the logs until the workload finishes")
-	flags.StringSliceVar(&indexes, "index", nil, "only pods with these completion or task indexes, such as 3 or 1,4-7")
-	flags.StringVarP(&o.Container, "container", "c", "", "only this container (default: all but init containers and sidecars)")
-	flags.BoolVar(&o.All, "all", false, "include init containers, sidecars, and runs before a restart")
-	flags.BoolVar(&o.Failed, "failed", false, "only pods that failed, and runs that failed before a restart")
-	flags.Int64Var(&o.Tail, "tail", -1, "number of lines to print from the end of each log (default: all)")
-	flags.DurationVar(&o.Since, "since", 0, "only lines newer than this duration, such as 5m (default: all)")
-	flags.BoolVar(&o.Timestamps, "timestamps", false, "prefix each line with its timestamp")
-	flags.BoolVar(&prefix, "prefix", false, "begin each line with its index or pod (default: if there may be several pods)")
+	flags.BoolVarP(&o.Follow, "follow", "f", false, "Stream the logs until the workload finishes")
+	flags.StringSliceVar(&indexes, "index", nil, "Only pods with these completion or task indexes, such as 3 or 1,4-7")
+	flags.StringVarP(&o.Container, "container", "c", "", "Only this container (default: all but init containers and sidecars)")
+	flags.BoolVar(&o.All, "all", false, "Include init containers, sidecars, and runs before a restart")
+	flags.BoolVar(&o.Failed, "failed", false, "Only pods that failed, and runs that failed before a restart")
+	flags.Int64Var(&o.Tail, "tail", -1, "Number of lines to print from the end of each log; -1 prints all")
+	flags.DurationVar(&o.Since, "since", 0, "Only lines newer than this duration, such as 5m (default: all)")
+	flags.BoolVar(&o.Timestamps, "timestamps", false, "Prefix each line with its timestamp")
+	flags.BoolVar(&prefix, "prefix", false, "Begin each line with its index or pod (default: if there may be several pods)")
 	return cmd
 }
 
@@ -262,7 +262,7 @@ func (sel *selection) print(ctx context.Context, o *Options, src *query.Source, 
 // tellMissing says how many of a container's first runs cannot be shown: a node keeps the logs of the last two.
 func (o *Options) tellMissing(pod *corev1.Pod, container string, runs int32) {
 	if runs > 0 {
-		o.Factory.Printf("Pod %s: of container %s, the log of %s is gone\n", pod.Name, container, english.Plural(int(runs), "earlier run", ""))
+		o.Factory.Printf("Pod %s: container %s no longer has the logs of %s\n", pod.Name, container, english.Plural(int(runs), "earlier run", ""))
 	}
 }
 
@@ -338,12 +338,12 @@ func (o *Options) nothing(object runtime.Object, pods []*corev1.Pod) error {
 	}
 	switch {
 	case o.Failed && len(pods) == 0 && o.Ref.Kind.Summarize(object).Outcome == workload.Failed:
-		return errors.New("its pods are gone, and their logs with them")
+		return errors.New("its pods and their logs were deleted")
 	case o.Failed:
 		o.Factory.Printf("None of its pods has failed.\n")
 		return nil
 	case len(pods) == 0:
-		problem := &command.Error{Err: errors.New("it has no pods"), Try: []string{o.Factory.Line("explain %s   # says why", o.Ref.Arg())}}
+		problem := &command.Error{Err: errors.New("it has no pods"), Try: []string{o.Factory.Line("explain %s   # shows why", o.Ref.Arg())}}
 		if o.Ref.Kind.Summarize(object).Outcome.Ended() {
 			problem.Err = errors.New("it has finished and its pods were deleted")
 		} else {

@@ -236,7 +236,7 @@ func TestShow(t *testing.T) {
 		"a run that failed before a restart counts as failed": {
 			world: []runtime.Object{single, Pod(single, "pi-1", Started(2))},
 			logs:  logsOf("pi-1/main previous", "oops\n"), args: []string{"pi", "--failed"},
-			out: "oops\n", err: "Pod pi-1: of container main, the log of 1 earlier run is gone\n", asks: []string{"pi-1/main previous"},
+			out: "oops\n", err: "Pod pi-1: container main no longer has the logs of 1 earlier run\n", asks: []string{"pi-1/main previous"},
 		},
 		"nothing has failed": {
 			world: []runtime.Object{single, Pod(single, "pi-1", Ended(0))}, args: []string{"pi", "--failed"},
@@ -288,7 +288,7 @@ func TestShow(t *testing.T) {
 		"a Job without pods": {
 			world: []runtime.Object{single}, args: []string{"pi"},
 			err: "Error: reading the logs of job.batch/pi in namespace \"default\": it has no pods\n" +
-				"Try: drover explain pi   # says why\nTry: drover logs -f pi   # waits for them\n", code: command.ExitFailed,
+				"Try: drover explain pi   # shows why\nTry: drover logs -f pi   # waits for them\n", code: command.ExitFailed,
 		},
 		"a command that was mistyped": {
 			world: []runtime.Object{single, Pod(single, "pi-1", Ended(128), func(p *corev1.Pod) {
@@ -301,7 +301,7 @@ func TestShow(t *testing.T) {
 		"a Job whose pods were deleted after its end has no logs to wait for": {
 			world: []runtime.Object{Job("pi", Complete(time.Minute))}, args: []string{"pi"},
 			err: "Error: reading the logs of job.batch/pi in namespace \"default\": it has finished and its pods were deleted\n" +
-				"Try: drover explain pi   # says why\n", code: command.ExitFailed,
+				"Try: drover explain pi   # shows why\n", code: command.ExitFailed,
 		},
 		"a pod that has not started": {
 			world: []runtime.Object{single, Pod(single, "pi-1", unschedulable)}, args: []string{"pi"},

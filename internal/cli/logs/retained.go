@@ -80,7 +80,7 @@ func (o *Options) tellEnd(s source) {
 		end = status.LastTerminationState.Terminated
 	}
 	if end != nil && end.ExitCode != 0 {
-		o.Factory.Printf("Pod %s is gone; its container %s ended with %s\n", s.pod.Name, s.container, exitText(end))
+		o.Factory.Printf("Pod %s was deleted; its container %s terminated with %s\n", s.pod.Name, s.container, exitText(end))
 	}
 }
 

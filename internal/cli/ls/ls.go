@@ -96,13 +96,13 @@ For custom columns, use "drover kubectl get".
 			return pick.Complete(f)(cmd, args, typed)
 		},
 	}
-	cmd.Flags().StringVarP(&o.Selector, "selector", "l", "", "filter by label")
-	cmd.Flags().BoolVarP(&o.AllNamespaces, "all-namespaces", "A", false, "in all namespaces")
-	cmd.Flags().BoolVarP(&o.Watch, "watch", "w", false, "watch for changes until interrupted")
-	cmd.Flags().BoolVar(&o.NoHeaders, "no-headers", false, "omit the column headers")
-	cmd.Flags().BoolVar(&o.Failed, "failed", false, "list only failed runs, including archived ones")
-	cmd.Flags().Func("since", "list only runs that were active within this `duration`, such as 24h or 7d, including archived ones", o.setSince)
-	cmd.Flags().IntVar(&o.Limit, "limit", 0, fmt.Sprintf("maximum number of archived runs of each type (default %d)", defaultLimit))
+	cmd.Flags().StringVarP(&o.Selector, "selector", "l", "", "Filter by label")
+	cmd.Flags().BoolVarP(&o.AllNamespaces, "all-namespaces", "A", false, "In all namespaces")
+	cmd.Flags().BoolVarP(&o.Watch, "watch", "w", false, "Watch for changes until interrupted")
+	cmd.Flags().BoolVar(&o.NoHeaders, "no-headers", false, "Omit the column headers")
+	cmd.Flags().BoolVar(&o.Failed, "failed", false, "List only failed runs, including archived ones")
+	cmd.Flags().Func("since", "List only runs that were active within this `duration`, such as 24h or 7d, including archived ones", o.setSince)
+	cmd.Flags().IntVar(&o.Limit, "limit", 0, fmt.Sprintf("Maximum number of archived runs of each type (default %d)", defaultLimit))
 	o.Output.AddFlags(cmd)
 	return cmd
 }
@@ -148,7 +148,7 @@ func (o *Options) parseNames(args []string) error {
 		o.Kinds = []*workload.Kind{refs[0].Kind}
 		for _, ref := range refs {
 			if ref.Kind.Name != refs[0].Kind.Name {
-				return command.Usagef("%s and %s are of different types: list them one after the other", refs[0], ref)
+				return command.Usagef("%s and %s are of different types: list them separately", refs[0], ref)
 			}
 			o.Names = append(o.Names, ref.Name)
 		}

@@ -69,10 +69,10 @@ such as 48h. A warning on standard error reports a list that is truncated before
 		},
 		RunE: func(cmd *cobra.Command, _ []string) error { return run(cmd.Context(), o) },
 	}
-	cmd.Flags().IntVarP(&o.Count, "count", "c", o.Count, "number of runs to list, across all CronJobs")
-	cmd.Flags().StringVar(&from, "from", "", "list from this time on (default: now)")
-	cmd.Flags().StringVar(&to, "to", "", "list up to this time; without -c, at most 10000 runs are listed")
-	cmd.Flags().BoolVarP(&o.AllNamespaces, "all-namespaces", "A", false, "list CronJobs in all namespaces")
+	cmd.Flags().IntVarP(&o.Count, "count", "c", o.Count, "Number of runs to list, across all CronJobs")
+	cmd.Flags().StringVar(&from, "from", "", "List from this time on (default: now)")
+	cmd.Flags().StringVar(&to, "to", "", "List up to this time; without -c, at most 10000 runs are listed")
+	cmd.Flags().BoolVarP(&o.AllNamespaces, "all-namespaces", "A", false, "List CronJobs in all namespaces")
 	printer.AddRecordFlag(cmd, &o.Output)
 	return cmd
 }
@@ -97,7 +97,7 @@ func (o *Options) parse(args []string, from, to string, counted bool) error {
 	}
 	switch {
 	case len(args) > 0 && o.AllNamespaces:
-		return command.Usagef("names are looked up in one namespace: leave out --all-namespaces")
+		return command.Usagef("names are looked up in one namespace: omit --all-namespaces")
 	case o.Count < 1 || o.Count > maxCount:
 		return command.Usagef("--count %d: use 1 to %d", o.Count, maxCount)
 	case !o.To.IsZero() && !o.To.After(o.From):
@@ -125,7 +125,7 @@ func ParseTime(text string, now time.Time) (time.Time, error) {
 			return t, nil
 		}
 	}
-	return time.Time{}, fmt.Errorf(`write 2026-03-29, "2026-03-29 02:30", 2026-03-29T02:30:00+02:00 or a duration such as 48h`)
+	return time.Time{}, fmt.Errorf(`use 2026-03-29, "2026-03-29 02:30", 2026-03-29T02:30:00+02:00 or a duration such as 48h`)
 }
 
 // Due is one line of the list.
@@ -288,7 +288,7 @@ func (o *Options) overdue(c found) string {
 	if len(plan.Start) == 0 || now.Sub(plan.Start[0].Due.Add(rules.Offset())) < usualLateness {
 		return ""
 	}
-	return fmt.Sprintf("%s is past, and is started as soon as the CronJob is changed or its controller restarted, unless its annotation %s is future-only",
+	return fmt.Sprintf("the past run of %s starts as soon as the CronJob changes or its controller restarts, unless the annotation %s is future-only",
 		plan.Start[0].Due.Format("Mon 2006-01-02 15:04:05 MST"), cronjob.AnnotationOnEdit)
 }
 
@@ -302,7 +302,7 @@ func (o *Options) upcoming(facts *cronjob.CronJob, limit int, cutoff time.Time) 
 	zone := s.Zone()
 	at := workload.NextDue(facts, rules, o.From.Add(-rules.Offset()-1)) // what is due at From belongs to it
 	if at.IsZero() {
-		return nil, "it is never due"
+		return nil, "its schedule never fires"
 	}
 	before := o.From
 	for ; len(due) < limit && !at.IsZero(); before, at = at, s.Next(at) {

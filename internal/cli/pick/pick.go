@@ -33,8 +33,8 @@ type Pick struct {
 
 // AddFlags binds the choice by label and of all objects to flags.
 func (p *Pick) AddFlags(cmd *cobra.Command) {
-	cmd.Flags().StringVarP(&p.Selector, "selector", "l", "", "select objects by label")
-	cmd.Flags().BoolVar(&p.All, "all", false, "select all objects in the namespace")
+	cmd.Flags().StringVarP(&p.Selector, "selector", "l", "", "Select objects by label")
+	cmd.Flags().BoolVar(&p.All, "all", false, "Select all objects in the namespace")
 }
 
 // Parse reads the arguments, after the flags. Its errors are usage errors.

@@ -38,7 +38,7 @@ func (f *Flags) AddFlags(cmd *cobra.Command) {
 	f.flags.AddFlags(cmd)
 	if f.wide {
 		usage := cmd.Flags().Lookup("output")
-		usage.Usage = fmt.Sprintf("output format: %s (default: a table)", strings.Join(f.formats(), ", "))
+		usage.Usage = fmt.Sprintf("Output format: %s (default: a table)", strings.Join(f.formats(), ", "))
 	}
 	_ = cmd.RegisterFlagCompletionFunc("output", cobra.FixedCompletions(f.formats(), cobra.ShellCompDirectiveNoFileComp))
 }

@@ -13,7 +13,7 @@ import (
 
 // AddRecordFlag binds -o of a command whose result is a list of records that are no API objects.
 func AddRecordFlag(cmd *cobra.Command, format *string) {
-	cmd.Flags().StringVarP(format, "output", "o", "", "output format: json, name, yaml (default: a table)")
+	cmd.Flags().StringVarP(format, "output", "o", "", "Output format: json, name, yaml (default: a table)")
 	_ = cmd.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{"json", "name", "yaml"}, cobra.ShellCompDirectiveNoFileComp))
 }
 

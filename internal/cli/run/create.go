@@ -62,8 +62,8 @@ func CreateJob(ctx context.Context, f *command.Factory, client kubernetes.Interf
 		}
 	}
 	return nil, &command.Error{
-		Err:  fmt.Errorf("it is not known whether job %q was created, because the API server does not respond: %w", j.Name, err),
-		Try:  []string{f.Line("ls job/%s   # once it does", j.Name)},
+		Err:  fmt.Errorf("cannot confirm that job %q was created, because the API server is not responding: %w", j.Name, err),
+		Try:  []string{f.Line("ls job/%s   # once it responds", j.Name)},
 		Code: command.ExitUnreachable,
 	}
 }

@@ -147,7 +147,7 @@ func (o *Options) parseDir(changed func(flag string) bool, dir string) error {
 	plane := o.Factory.Target.IsPlane()
 	switch {
 	case dir != "" && !plane:
-		return command.Usagef("--dir %s: other clusters do not have the directories of this machine", dir)
+		return command.Usagef("--dir %s: only the standalone cluster can mount a local directory", dir)
 	case dir == "" && (changed("dir") || changed("image") || !plane || o.DryRun == "client"):
 		return nil
 	}
@@ -155,8 +155,8 @@ func (o *Options) parseDir(changed func(flag string) bool, dir string) error {
 	switch {
 	case err != nil && dir == "":
 		return &command.Error{
-			Err:  fmt.Errorf("the current directory, in which the command would run, cannot be used: %w", err),
-			Try:  []string{"the same in another directory", "--dir DIRECTORY, or --dir= for none"},
+			Err:  fmt.Errorf("cannot use the current directory as the working directory: %w", err),
+			Try:  []string{"the same command in another directory", "--dir DIRECTORY, or --dir= for none"},
 			Code: command.ExitUsage,
 		}
 	case err != nil:
@@ -166,7 +166,7 @@ func (o *Options) parseDir(changed func(flag string) bool, dir string) error {
 	return o.findCommand()
 }
 
-var errNoDirectory = errors.New("there is no such directory")
+var errNoDirectory = errors.New("no such directory")
 
 // realDir returns the absolute path of a directory without symbolic links, over which nothing can be mounted; "" is the current one.
 func realDir(dir string) (string, error) {
@@ -193,7 +193,7 @@ func (o *Options) findCommand() error {
 		return nil
 	}
 	if _, err := os.Stat(filepath.Join(o.Dir, o.Command[0])); errors.Is(err, fs.ErrNotExist) {
-		return command.Usagef("%s: there is no such file in %s, where the command would run", o.Command[0], o.Dir)
+		return command.Usagef("%s: no such file in the working directory %s", o.Command[0], o.Dir)
 	}
 	return nil
 }
@@ -240,12 +240,12 @@ func (o *Options) parseSpec(changed func(flag string) bool, raw rawFlags) error 
 		if value = literal(value); !given {
 			here, set := os.LookupEnv(name)
 			if !set {
-				return command.Usagef("--env %s: it has no value, and is not set here either", name)
+				return command.Usagef("--env %s: no value given, and the variable is not set in this environment", name)
 			}
 			value = strings.ReplaceAll(here, "$", "$$") // what it is here refers to nothing there
 		}
 		if name == "" {
-			return command.Usagef("--env %q: it has no name", assignment)
+			return command.Usagef("--env %q: the name is missing", assignment)
 		}
 		o.Env = append(o.Env, corev1.EnvVar{Name: name, Value: value})
 	}

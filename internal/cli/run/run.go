@@ -96,7 +96,7 @@ cluster it also omits PATH, HOME and TMPDIR.
 		Example: `  # Run a command and wait for it
   drover run --wait -- make all
 
-  # Twenty pieces of work, five at a time; each finds its number in $JOB_COMPLETION_INDEX
+  # Run twenty indexes, five at a time; each pod reads its index from $JOB_COMPLETION_INDEX
   drover run render --completions 20 --parallelism 5 --indexed -- ./render.sh
 
   # Compress every file in a list, four at a time
@@ -115,31 +115,31 @@ cluster it also omits PATH, HOME and TMPDIR.
 	}
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		return &command.Error{Err: err, Code: command.ExitUsage, Try: []string{
-			"-- before the command, whose flags are its own then: " + f.Line("run -- COMMAND"), cmd.CommandPath() + " --help",
+			"-- before the command, to separate its flags from drover's: " + f.Line("run -- COMMAND"), cmd.CommandPath() + " --help",
 		}}
 	})
 	flags := cmd.Flags()
-	flags.StringVar(&o.Image, "image", DefaultImage, "image of the container")
-	flags.StringVar(&raw.dir, "dir", "", `directory of this machine to run in, on a standalone cluster (default: the current one, unless --image or --dry-run=client is given; '' for none)`)
-	flags.StringArrayVarP(&raw.env, "env", "e", nil, "environment variable NAME=VALUE, or NAME to pass on its value here; may be repeated")
-	flags.StringToStringVar(&o.Labels, "label", nil, "label NAME=VALUE of the Job and its pods; may be repeated")
-	flags.StringVar(&raw.restart, "restart", string(corev1.RestartPolicyNever), "after a failure: Never (a new pod) or OnFailure (the same pod again)")
-	flags.Int32Var(&raw.completions, "completions", 0, "how many pods must succeed (default 1)")
-	flags.Int32Var(&raw.parallelism, "parallelism", 0, "how many pods run at a time (default 1)")
-	flags.BoolVar(&o.Indexed, "indexed", false, "create an Indexed Job, in which each index must succeed once")
-	flags.Int32Var(&raw.backoffLimit, "backoff-limit", 0, "number of retries before the Job fails (default 6)")
-	flags.Int32Var(&raw.perIndex, "backoff-limit-per-index", 0, "number of retries for each index, whose failure then does not stop the others; implies --indexed")
-	flags.StringVar(&raw.each, "each", "", "run once for each line of `FILE` (- for standard input), with the line in $ITEM")
+	flags.StringVar(&o.Image, "image", DefaultImage, "Container image")
+	flags.StringVar(&raw.dir, "dir", "", `Local working directory, on a standalone cluster (default: the current one, unless --image or --dry-run=client is given; '' for none)`)
+	flags.StringArrayVarP(&raw.env, "env", "e", nil, "Environment variable NAME=VALUE, or NAME to copy its current value; repeatable")
+	flags.StringToStringVar(&o.Labels, "label", nil, "Label NAME=VALUE of the Job and its pods; repeatable")
+	flags.StringVar(&raw.restart, "restart", string(corev1.RestartPolicyNever), "Restart policy: Never (create a new pod) or OnFailure (restart the container)")
+	flags.Int32Var(&raw.completions, "completions", 0, "Number of pods that must succeed (default 1)")
+	flags.Int32Var(&raw.parallelism, "parallelism", 0, "Number of pods to run concurrently (default 1)")
+	flags.BoolVar(&o.Indexed, "indexed", false, "Create an Indexed Job, in which each index must succeed once")
+	flags.Int32Var(&raw.backoffLimit, "backoff-limit", 0, "Number of retries before the Job fails (default 6)")
+	flags.Int32Var(&raw.perIndex, "backoff-limit-per-index", 0, "Number of retries for each index, whose failure then does not stop the others; implies --indexed")
+	flags.StringVar(&raw.each, "each", "", "Run once for each line of `FILE` (- for standard input), with the line in $ITEM")
 	flags.StringVar(&raw.cpu, "cpu", "", "CPU request and limit of each pod, such as 2 or 500m")
-	flags.StringVar(&raw.memory, "memory", "", "memory request and limit of each pod, such as 512Mi")
-	flags.DurationVar(&o.Deadline, "deadline", 0, "fail the Job if it is active for longer than this, such as 30m (default: no limit)")
-	flags.BoolVar(&raw.inheritEnv, "inherit-env", false, "copy the current environment into the Job, where anyone who can read the Job can see it")
-	flags.StringVar(&o.Schedule, "schedule", "", "create a CronJob with this cron schedule instead of a Job")
-	flags.StringVar(&o.TimeZone, "time-zone", "", "time zone of --schedule, such as Europe/Berlin (default: the controller's)")
-	flags.BoolVar(&o.Wait, "wait", false, "wait for the Job to finish and exit with its result")
-	flags.DurationVar(&o.Timeout, "timeout", 0, "maximum time to wait (default: no limit)")
-	flags.BoolVar(&o.Logs, "logs", false, "follow the logs of all pods; implies --wait")
-	flags.BoolVar(&o.Remove, "rm", false, "delete the Job afterwards; implies --wait")
+	flags.StringVar(&raw.memory, "memory", "", "Memory request and limit of each pod, such as 512Mi")
+	flags.DurationVar(&o.Deadline, "deadline", 0, "Fail the Job if it is active for longer than this, such as 30m (default: no limit)")
+	flags.BoolVar(&raw.inheritEnv, "inherit-env", false, "Copy the current environment into the Job, where anyone who can read the Job can see it")
+	flags.StringVar(&o.Schedule, "schedule", "", "Create a CronJob with this cron schedule instead of a Job")
+	flags.StringVar(&o.TimeZone, "time-zone", "", "Time zone of --schedule, such as Europe/Berlin (default: the controller's)")
+	flags.BoolVar(&o.Wait, "wait", false, "Wait for the Job to finish and exit with its result")
+	flags.DurationVar(&o.Timeout, "timeout", 0, "Maximum time to wait (default: no limit)")
+	flags.BoolVar(&o.Logs, "logs", false, "Follow the logs of all pods; implies --wait")
+	flags.BoolVar(&o.Remove, "rm", false, "Delete the Job afterwards; implies --wait")
 	flags.StringVar(&o.DryRun, "dry-run", "none", `"client" builds the Job without a cluster, "server" validates it without storing it`)
 	flags.Lookup("dry-run").NoOptDefVal = "client"
 	o.Output.AddFlags(cmd)
@@ -185,7 +185,7 @@ func Run(ctx context.Context, o *Options) error {
 		return o.print(job, structured, " created (server dry run)")
 	}
 	if hasUnreadInput(f.Streams.In) {
-		f.Printf("Warning: standard input is not passed on to the Job; let the command read a file\n")
+		f.Printf("Warning: standard input is not forwarded to the Job; use a file instead\n")
 	}
 	if !o.Wait {
 		return o.print(job, structured, " created")
@@ -302,7 +302,7 @@ func (o *Options) remove(ctx context.Context, client kubernetes.Interface, names
 		return nil
 	default:
 		return &command.Error{
-			Doing: fmt.Sprintf("deleting job %q in namespace %q, as --rm asks", job.GetName(), namespace),
+			Doing: fmt.Sprintf("deleting job %q in namespace %q for --rm", job.GetName(), namespace),
 			Err:   err,
 			Try:   []string{o.Factory.Line("delete %s", job.GetName())},
 		}

@@ -111,15 +111,15 @@ func TestWrongCommandLines(t *testing.T) {
 		"a command without dashes":       {[]string{"pi", "echo", "hi"}, "missing -- before the command"},
 		"two names":                      {[]string{"pi", "pj", "--", "true"}, `["pi" "pj"]: only one NAME is allowed before --`},
 		"a command that is not set":      {[]string{"--", ""}, "the command after -- is empty: is a shell variable unset?"},
-		"a file that is not there":       {[]string{"--", "./nope.sh"}, "./nope.sh: there is no such file in " + here + ", where the command would run"},
+		"a file that is not there":       {[]string{"--", "./nope.sh"}, "./nope.sh: no such file in the working directory " + here},
 		"a dry run's kind after a space": {[]string{"--dry-run", "client", "pi", "--", "true"}, "--dry-run client: write --dry-run=client"},
-		"a directory that is not there":  {[]string{"--dir", "/nowhere", "--", "true"}, "--dir /nowhere: there is no such directory"},
+		"a directory that is not there":  {[]string{"--dir", "/nowhere", "--", "true"}, "--dir /nowhere: no such directory"},
 		"an image without a name":        {[]string{"--image", "x"}, "without a command, the Job needs a NAME"},
 		"indexes without a number":       {[]string{"--indexed", "--", "true"}, "--indexed needs --completions, the number of indexes"},
 		"fewer than no completions":      {[]string{"--completions=-1", "--", "true"}, "--completions -1: must not be negative"},
 		"a policy that Jobs do not know": {[]string{"--restart=Always", "--", "true"}, "--restart Always: must be Never or OnFailure"},
-		"a variable that is nowhere set": {[]string{"-e", "SURELY_NOT_SET_ANYWHERE", "--", "true"}, "--env SURELY_NOT_SET_ANYWHERE: it has no value, and is not set here either"},
-		"a variable without a name":      {[]string{"-e", "=x", "--", "true"}, `--env "=x": it has no name`},
+		"a variable that is nowhere set": {[]string{"-e", "SURELY_NOT_SET_ANYWHERE", "--", "true"}, "--env SURELY_NOT_SET_ANYWHERE: no value given, and the variable is not set in this environment"},
+		"a variable without a name":      {[]string{"-e", "=x", "--", "true"}, `--env "=x": the name is missing`},
 		"waiting for a dry run":          {[]string{"--dry-run=client", "--rm", "--", "true"}, "a dry run has nothing to wait for: omit --wait, --logs and --rm"},
 		"an unknown dry run":             {[]string{"--dry-run=maybe", "--", "true"}, "--dry-run=maybe: must be one of none, client, server"},
 		"a limit for not waiting":        {[]string{"--timeout=1s", "--", "true"}, "--timeout limits waiting: add --wait"},
@@ -142,7 +142,7 @@ func TestMissingDashesAreSuggestedBeforeTheCommand(t *testing.T) {
 		"--logs echo hello":                 "drover run --logs -- echo hello",
 		"pi --wait echo hello":              "drover run --wait pi -- echo hello",
 		"pi -e A=1 -e B=$x --rm sh -- true": `["pi" "sh"]: only one NAME is allowed before --`,
-		"--logs ls -la":                     "Try: -- before the command, whose flags are its own then: drover run -- COMMAND",
+		"--logs ls -la":                     "Try: -- before the command, to separate its flags from drover's: drover run -- COMMAND",
 		"--completions 2 -e A=1 -e B=$x --label k=v ./render.sh all": "drover run --completions=2 --env=A=1 --env='B=$x' --label=k=v -- ./render.sh all",
 	} {
 		_, bench, err := parseArgs(strings.Fields(line)...)
@@ -187,7 +187,7 @@ func TestACurrentDirectoryThatWasDeletedIsToldOf(t *testing.T) {
 	if err := os.Remove(gone); err != nil {
 		t.Fatalf("removing the directory: %v", err)
 	}
-	want := "the current directory, in which the command would run, cannot be used: there is no such directory"
+	want := "cannot use the current directory as the working directory: no such directory"
 	if _, _, err := parseArgs("--", "true"); err == nil || err.Error() != want || command.CodeOf(err) != command.ExitUsage {
 		t.Errorf("error %v, want %s", err, want)
 	}

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package startup saves the process work before main: it is imported for its effect alone, by package cli.
+// Package startup shortens process startup by keeping kubectl from loading its translations. Package cli imports it for
+// this side effect.
 //
-// kubectl's packages translate their help texts while they are initialised, for which the first of them unpacks and
-// parses a catalogue. That takes longer than everything else a short command does until its first request (about 30 of
-// 60 ms), and only kubectl's own commands show these texts. Go initialises packages in the order of their paths as far as
-// imports allow, so a package that imports nothing of kubectl but the translator comes before all that use it.
+// kubectl's packages translate their help during initialization, which unpacks and parses a catalog. That takes about
+// 30 of the 60 ms before a short command's first request, and only kubectl's own commands show the text. Go initializes
+// packages in import path order as their dependencies allow, so this package, which imports only kubectl's translator,
+// runs before those that use it.
 package startup
 
 import (

@@ -300,7 +300,7 @@ func (r *Report) print(w io.Writer, now time.Time) error {
 		row("cluster", "not running; the last run did not shut down cleanly (%s)", strings.ToLower(string(r.Phase)))
 		row("log", "%s may have the cause", standalone.Dir(r.DataDir).Log())
 	case r.PID == 0:
-		row("cluster", "running in a process that cannot be seen from here")
+		row("cluster", "running, but its process is not visible from here")
 	default:
 		row("cluster", "running for %s, process %d", duration.HumanDuration(now.Sub(*r.Since)), r.PID)
 	}

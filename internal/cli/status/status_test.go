@@ -116,7 +116,7 @@ data        1.5 MiB in /d
 		"of another container": {
 			change: func(r *Report) { r.PID = 0; r.Cluster = Cluster{} },
 			want: `
-cluster     running in a process that cannot be seen from here
+cluster     running, but its process is not visible from here
 API server  https://127.0.0.1:6443 is responding
 kubeconfig  /d/kubeconfig
 data        1.5 MiB in /d

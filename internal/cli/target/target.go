@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package target decides which cluster a command talks to: the standalone cluster of a data directory by default, any
-// cluster when --kubeconfig or --context say so. It never falls back from one to the other, and does not look at
-// $KUBECONFIG or ~/.kube/config unless one of these two flags is given. Start reading at Target.Resolve.
+// Package target selects the cluster for a command: the standalone cluster of a data directory by default, or the one
+// that --kubeconfig or --context names. It never falls back from one to the other, and reads $KUBECONFIG or
+// ~/.kube/config only if one of those flags is set. Start reading at Target.Resolve.
 package target
 
 import (
@@ -42,16 +42,16 @@ type Target struct {
 
 // AddFlags binds the choice to its flags.
 func (t *Target) AddFlags(flags *pflag.FlagSet) {
-	flags.StringVarP(&t.Namespace, "namespace", "n", t.Namespace, "namespace (default: the context's, else \"default\")")
+	flags.StringVarP(&t.Namespace, "namespace", "n", t.Namespace, "Namespace (default: the context's, else \"default\")")
 	if t.KubectlRules {
-		flags.StringVar(&t.Kubeconfig, "kubeconfig", t.Kubeconfig, "path to the kubeconfig file (default $KUBECONFIG, else ~/.kube/config)")
-		flags.StringVar(&t.Context, "context", t.Context, "kubeconfig context to use (default: the current context)")
+		flags.StringVar(&t.Kubeconfig, "kubeconfig", t.Kubeconfig, "Path to the kubeconfig file (default $KUBECONFIG, else ~/.kube/config)")
+		flags.StringVar(&t.Context, "context", t.Context, "Kubeconfig context to use (default: the current context)")
 		return
 	}
 	flags.StringVar(&t.DataDir, "data-dir", t.DataDir,
-		"data directory of the standalone cluster (default $"+DataDirEnv+", else /var/lib/drover for root, else $XDG_STATE_HOME/drover or ~/.local/state/drover)")
-	flags.StringVar(&t.Kubeconfig, "kubeconfig", t.Kubeconfig, "talk to the cluster of this kubeconfig instead of the standalone cluster")
-	flags.StringVar(&t.Context, "context", t.Context, "talk to the cluster of this context, found by kubectl's rules, instead of the standalone cluster")
+		"Data directory of the standalone cluster (default $"+DataDirEnv+", else /var/lib/drover for root, else $XDG_STATE_HOME/drover or ~/.local/state/drover)")
+	flags.StringVar(&t.Kubeconfig, "kubeconfig", t.Kubeconfig, "Use the cluster of this kubeconfig instead of the standalone cluster")
+	flags.StringVar(&t.Context, "context", t.Context, "Use the cluster of this context, found by kubectl's rules, instead of the standalone cluster")
 }
 
 // Flags returns the flags that make the same choice, ready for a shell: "--data-dir /tmp/d -n batch", or "".
@@ -69,7 +69,7 @@ func (t *Target) Flags() string {
 func (t *Target) IsPlane() bool { return !t.KubectlRules && t.Kubeconfig == "" && t.Context == "" }
 
 // ErrTwoTargets says that the flags name both the standalone cluster and another cluster.
-var ErrTwoTargets = errors.New("--data-dir means the standalone cluster, --kubeconfig and --context another cluster: give one or the other")
+var ErrTwoTargets = errors.New("--data-dir selects the standalone cluster and cannot be combined with --kubeconfig or --context")
 
 // Cluster is a resolved Target: everything needed to talk to it. Nothing has been sent to it yet.
 type Cluster struct {
@@ -115,7 +115,7 @@ func (t *Target) Resolve() (*Cluster, error) {
 		return nil, fmt.Errorf("reading the kubeconfig: %w", err)
 	}
 	if _, known := raw.Contexts[t.Context]; t.Context != "" && !known {
-		return nil, fmt.Errorf("there is no context %q in %s, only %q", t.Context,
+		return nil, fmt.Errorf("context %q not found in %s; available contexts: %q", t.Context,
 			strings.Join(rules.GetLoadingPrecedence(), ", "), slices.Sorted(maps.Keys(raw.Contexts)))
 	}
 	overrides := &clientcmd.ConfigOverrides{Context: clientcmdapi.Context{Namespace: t.Namespace}}
@@ -143,7 +143,7 @@ func (t *Target) Resolve() (*Cluster, error) {
 }
 
 // ErrNoPlaneMeant says that a command that is about the standalone cluster was given another cluster.
-var ErrNoPlaneMeant = errors.New("this is about the standalone cluster on this machine, but --kubeconfig or --context names another cluster: leave them out")
+var ErrNoPlaneMeant = errors.New("this command applies only to the standalone cluster: omit --kubeconfig and --context")
 
 // PlaneDir returns the data directory of the standalone cluster: the flag's, else the environment's, else the default. The
 // error is ErrNoPlaneMeant if the choice is another cluster.

@@ -85,7 +85,7 @@ func TestResolve(t *testing.T) {
 			Target{Context: "ambient"}, "https://ambient:1", "default", "",
 		},
 		"--context belongs to --kubeconfig if that is given": {
-			Target{Kubeconfig: kubeconfig, Context: "ambient"}, "", "", `there is no context "ambient" in ` + kubeconfig + `, only ["other"]`,
+			Target{Kubeconfig: kubeconfig, Context: "ambient"}, "", "", `context "ambient" not found in ` + kubeconfig + `; available contexts: ["other"]`,
 		},
 		"no cluster is never another cluster": {
 			Target{DataDir: filepath.Join(plane, "none")}, "", "", "no cluster is running with data directory " + plane + "/none",

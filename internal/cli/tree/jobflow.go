@@ -24,7 +24,7 @@ func FlowText(o jobflow.Observed) string {
 		case e.Made && e.Phase == "":
 			line += "  job " + e.Job + "  new"
 		case e.Made && j == nil:
-			line += "  job " + e.Job + "  " + string(e.Phase) + ", deleted since"
+			line += "  job " + e.Job + "  " + string(e.Phase) + ", since deleted"
 		case e.Made:
 			line += "  job " + e.Job + "  " + string(e.Phase)
 		}

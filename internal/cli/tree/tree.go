@@ -165,7 +165,7 @@ func podLine(p *corev1.Pod) string {
 	}
 	line := fmt.Sprintf("%s  %s  attempt %d", p.Name, p.Status.Phase, retries+1)
 	if p.DeletionTimestamp != nil {
-		line += "  ending"
+		line += "  terminating"
 	}
 	if n := podstate.Restarts(p); n > 0 {
 		line += "  containers restarted " + english.Plural(n, "time", "")

@@ -99,9 +99,9 @@ func TestExplainSaysWhatIsWaitedForAndWhatIsDue(t *testing.T) {
   phases    Pending 11:58:00, Running 11:59:00
   podgroup  j-u: Running, needs 2 pods at once
   waiting   pod j-worker-1: 0/1 nodes are available: 1 Insufficient cpu.
-  restarted pod j-worker-0: 2 times; container c last ended with exit code 4
+  restarted pod j-worker-0: 2 times; container c last exited with code 4
   due       RestartJob on PodPending of j-worker-1 at 2026-03-01T12:00:41Z
-  now       pod j-worker-1 waits since 2026-03-01T11:59:40Z: RestartJob waits until 2026-03-01T12:00:41Z
+  now       pod j-worker-1 has been pending since 2026-03-01T11:59:40Z: RestartJob is delayed until 2026-03-01T12:00:41Z
 `
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("explanation (-want +got):\n%s", diff)

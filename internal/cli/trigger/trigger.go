@@ -49,14 +49,14 @@ scheduled runs count it as active.
 				return &command.Error{Err: err, Code: command.ExitUsage}
 			}
 			if len(refs) != 1 {
-				return command.Usagef("trigger takes one CronJob, but there are %d", len(refs))
+				return command.Usagef("trigger takes one CronJob, got %d", len(refs))
 			}
 			o.Ref = refs[0]
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, _ []string) error { return run(cmd.Context(), o) },
 	}
-	cmd.Flags().BoolVar(&o.RespectConcurrency, "respect-concurrency", false, "apply the CronJob's concurrency policy")
+	cmd.Flags().BoolVar(&o.RespectConcurrency, "respect-concurrency", false, "Apply the CronJob's concurrency policy")
 	return cmd
 }
 
@@ -83,7 +83,7 @@ func Run(ctx context.Context, o *Options) error {
 			if kind := o.Ref.Kind; kind.Name != "cronjob" {
 				name = kind.Name + "/" + name
 			}
-			problem.Try = []string{f.Line("trigger %s   # without --respect-concurrency, to start it beside the other", name)}
+			problem.Try = []string{f.Line("trigger %s   # without --respect-concurrency, to start it alongside the active Job", name)}
 		}
 		return problem
 	}

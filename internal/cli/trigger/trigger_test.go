@@ -42,8 +42,8 @@ func TestCommand(t *testing.T) {
 		"under Forbid it is refused if that is asked for": {
 			busy("c", batchv1.ForbidConcurrent),
 			[]string{"cronjob/c", "--respect-concurrency"},
-			"", "Error: triggering default/c: the concurrency policy lets no other Job start now: c-15778140 is active and the policy is Forbid\n" +
-				"Try: drover --kubeconfig 'a cluster' trigger c   # without --respect-concurrency, to start it beside the other\n", "1", "c-15778140 ", "",
+			"", "Error: triggering default/c: the concurrency policy does not allow another Job now: c-15778140 is active and the policy is Forbid\n" +
+				"Try: drover --kubeconfig 'a cluster' trigger c   # without --respect-concurrency, to start it alongside the active Job\n", "1", "c-15778140 ", "",
 		},
 		"under Replace it takes the other's place": {
 			busy("c", batchv1.ReplaceConcurrent),
@@ -60,7 +60,7 @@ func TestCommand(t *testing.T) {
 			[]string{"bakup"},
 			"", "Error: triggering cronjob.batch/bakup in namespace \"default\": not found\nDid you mean backup?\n", "3", "backup-15778140 ", "",
 		},
-		"nobody": {nil, nil, "", "Error: trigger takes one CronJob, but there are 0\n", "64", "", ""},
+		"nobody": {nil, nil, "", "Error: trigger takes one CronJob, got 0\n", "64", "", ""},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {

@@ -42,7 +42,7 @@ func (e *FailedError) Silent() bool { return true }
 func detach(ctx context.Context, show io.Writer) error {
 	self, err := os.Executable()
 	if err != nil {
-		return fmt.Errorf("finding the program itself: %w", err)
+		return fmt.Errorf("finding the drover executable: %w", err)
 	}
 	readyRead, readyWrite, err := os.Pipe()
 	if err != nil {

@@ -43,7 +43,7 @@ func newTerminal(o *Options, ready *os.File) (*terminal, error) {
 	if o.Streams.ErrOut == io.Writer(os.Stderr) {
 		fd, err := unix.FcntlInt(os.Stderr.Fd(), unix.F_DUPFD_CLOEXEC, 0)
 		if err != nil {
-			return nil, fmt.Errorf("keeping standard error: %w", err)
+			return nil, fmt.Errorf("duplicating standard error: %w", err)
 		}
 		t.own = os.NewFile(uintptr(fd), "stderr")
 		t.err = t.own

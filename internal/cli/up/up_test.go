@@ -58,7 +58,7 @@ func TestCommandLine(t *testing.T) {
 		},
 		"a controller that is none": {
 			args: []string{"--controllers", "jobs"},
-			err:  `--controllers: "jobs" is not known; known are job, cronjob, vcjob`,
+			err:  `--controllers: unknown controller "jobs"; valid names are job, cronjob, vcjob`,
 		},
 		"a gate that is neither on nor off": {
 			args: []string{"--feature-gates", "A=perhaps"},

@@ -105,7 +105,7 @@ func (k flowKind) newCreate(env *Env) *cobra.Command {
 	file := ""
 	l := newLeaf(env, "create", "create a "+k.use, "create "+k.use, func(l *leaf, c *Cluster) error {
 		if file == "" {
-			return errors.New("the file must be given: --file")
+			return errors.New("--file is required")
 		}
 		objects, err := k.read(file)
 		if err != nil {
@@ -281,5 +281,5 @@ func (k flowKind) describe(o runtime.Object, format string) (string, error) {
 		text, err := json.MarshalIndent(o, "", "  ")
 		return string(text) + "\n", err
 	}
-	return "", fmt.Errorf("the format %q is not known: use yaml or json", format)
+	return "", fmt.Errorf("unknown format %q: use yaml or json", format)
 }

@@ -128,7 +128,7 @@ func jobFromFile(file, namespace string) (*batch.Job, error) {
 // readFile reads the first document of a YAML file.
 func readFile(file string, into any) error {
 	if ext := filepath.Ext(file); ext != ".yaml" && ext != ".yml" {
-		return fmt.Errorf("the file %q: only files that end with .yaml or .yml are read", file)
+		return fmt.Errorf("file %q: the name must end with .yaml or .yml", file)
 	}
 	text, err := os.ReadFile(file)
 	if err != nil {

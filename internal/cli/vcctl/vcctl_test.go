@@ -174,7 +174,7 @@ func TestRunRefuses(t *testing.T) {
 		"no name":                    {runOptions{}, "job name cannot be left blank"},
 		"resources that are none":    {runOptions{Name: "j", Requests: "cpu"}, `reading --requests: "cpu" is not resource=amount`},
 		"an amount that is none":     {runOptions{Name: "j", Limits: "cpu=much"}, `reading --limits: the amount "much": ` + resource.ErrFormatWrong.Error()},
-		"a file that is no YAML":     {runOptions{File: "job.json"}, `the file "job.json": only files that end with .yaml or .yml are read`},
+		"a file that is no YAML":     {runOptions{File: "job.json"}, `file "job.json": the name must end with .yaml or .yml`},
 		"a file that does not exist": {runOptions{File: "nowhere.yaml"}, "open nowhere.yaml: no such file or directory"},
 	}
 	for name, tc := range cases {

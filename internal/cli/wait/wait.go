@@ -67,7 +67,7 @@ With several targets the exit code is the worst: timeout, then failed, deleted, 
 		RunE:              func(cmd *cobra.Command, _ []string) error { return run(cmd.Context(), o) },
 	}
 	o.Pick.AddFlags(cmd)
-	cmd.Flags().DurationVar(&o.Timeout, "timeout", 0, "maximum time to wait (default: no limit)")
+	cmd.Flags().DurationVar(&o.Timeout, "timeout", 0, "Maximum time to wait (default: no limit)")
 	return cmd
 }
 

@@ -28,7 +28,7 @@ func TestQueueAdmitsInOrder(t *testing.T) {
 	w.gang("b", 2)
 	w.gang("c", 1)
 	w.expect("a Running 3/3", `b Pending 0/0 needs 2 CPUs at once, and queue "q" has 1 of 4 left; waiting for ns/a`,
-		`c Pending 0/0 waits in queue "q" behind others that came earlier or have a higher priority`)
+		`c Pending 0/0 waiting in queue "q" behind PodGroups that came earlier or have a higher priority`)
 	writes := w.writes
 	w.restart()
 	if w.settle(); w.writes != writes {
@@ -85,10 +85,10 @@ func TestCapacityLimitsAdmissionAndMessagesStayCurrent(t *testing.T) {
 	w.gang("c", 6)
 	w.gang("d", 7)
 	w.expect("a Running 1/1", "b Running 5/5",
-		"c Inqueue 0/6 needs 6 CPUs at once, the node has 4 free; waiting for ns/b and ns/a (the scheduler says: no node)",
+		"c Inqueue 0/6 needs 6 CPUs at once, the node has 4 free; waiting for ns/b and ns/a (scheduler: no node)",
 		"d Pending 0/0 needs 7 CPUs at once, the node has 0 free; waiting for ns/c, ns/b and another")
 	w.remove("a")
-	w.expect("b Running 5/5", "c Inqueue 0/6 needs 6 CPUs at once, the node has 5 free; waiting for ns/b (the scheduler says: no node)",
+	w.expect("b Running 5/5", "c Inqueue 0/6 needs 6 CPUs at once, the node has 5 free; waiting for ns/b (scheduler: no node)",
 		"d Pending 0/0 needs 7 CPUs at once, the node has 0 free; waiting for ns/c and ns/b")
 	w.remove("b")
 	w.expect("c Running 6/6", "d Pending 0/0 needs 7 CPUs at once, the node has 4 free; waiting for ns/c")

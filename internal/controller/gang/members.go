@@ -44,7 +44,7 @@ func (c *Controller) members(g *scheduling.PodGroup, d *decision, pods []*corev1
 		}
 	}
 	if m.Unplaceable != "" && d.shortage != "" && m.Placed+m.Running == 0 {
-		m.Unplaceable = d.shortage + " (the scheduler says: " + m.Unplaceable + ")"
+		m.Unplaceable = d.shortage + " (scheduler: " + m.Unplaceable + ")"
 	}
 	if m.Loose && (m.Waiting > 0 || gang.IsPlaced(g) && g.Status.Phase != scheduling.GroupCompleted) {
 		m.Unplaceable = cmp.Or(d.waits, d.incomplete, m.Unplaceable)

@@ -86,7 +86,7 @@ func TestFailedWorkloadCreationEmitsEvent(t *testing.T) {
 			func(j *batchv1.Job) {
 				j.Spec.Scheduling = &batchv1.JobSchedulingConfiguration{SchedulingPolicy: &schedulingv1alpha3.WorkloadPodGroupSchedulingPolicy{}}
 			},
-			"j Warning FailedWorkloadCompilation: Failed to compile Workload for Job j: grouping the pods for the scheduler as spec.scheduling says: " +
+			"j Warning FailedWorkloadCompilation: Failed to compile Workload for Job j: grouping the pods for the scheduler according to spec.scheduling: " +
 				"spec.scheduling.schedulingPolicy must have exactly one of basic and gang",
 		},
 	} {

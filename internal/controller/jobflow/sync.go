@@ -257,7 +257,7 @@ func (s *flowSync) store(ctx context.Context, o jobflow.Observed, status *flow.J
 			return fmt.Errorf("reading JobFlow %s after a conflict: %w", s.key, err)
 		}
 		if live.UID != s.flow.UID {
-			return fmt.Errorf("reading JobFlow %s: it was replaced by another of its name", s.key)
+			return fmt.Errorf("reading JobFlow %s: it was replaced by a JobFlow of the same name", s.key)
 		}
 		s.flow = live
 		s.state.flow.RecordRead(live)

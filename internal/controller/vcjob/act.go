@@ -93,7 +93,7 @@ func (s *jobSync) isCurrent(ctx context.Context) (bool, error) {
 		return false, nil
 	}
 	if err != nil {
-		return false, fmt.Errorf("reading Job %s, for which Commands were given: %w", s.key, err)
+		return false, fmt.Errorf("reading Job %s, the target of a Command: %w", s.key, err)
 	}
 	return live.UID == s.job.UID, nil
 }
@@ -223,7 +223,7 @@ func (s *jobSync) writeGroup(ctx context.Context, before, g *scheduling.PodGroup
 		if apierrors.IsAlreadyExists(err) {
 			created, err = s.c.api.Group(ctx, g.Namespace, g.Name)
 			if err == nil && (created.UID == s.state.groupGone || !metav1.IsControlledBy(created, s.job)) {
-				return false, fmt.Errorf("%w: the former PodGroup %q is still there", errBlocked, g.Name)
+				return false, fmt.Errorf("%w: the previous PodGroup %q still exists", errBlocked, g.Name)
 			}
 		}
 		if err != nil {

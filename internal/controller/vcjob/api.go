@@ -103,7 +103,7 @@ func claimNames(j *batch.Job) ([]byte, error) {
 	}
 	body, err := json.Marshal(patch)
 	if err != nil {
-		return nil, fmt.Errorf("writing the names of claims: %w", err)
+		return nil, fmt.Errorf("encoding the claim names: %w", err)
 	}
 	return body, nil
 }
@@ -138,7 +138,7 @@ func (c apiClient) MarkPod(ctx context.Context, namespace string, pod vcjob.PodK
 	}
 	body, err := json.Marshal(map[string]any{"metadata": map[string]any{"uid": pod.UID, "annotations": annotations}})
 	if err != nil {
-		return fmt.Errorf("writing the mark of pod %q: %w", pod.Name, err)
+		return fmt.Errorf("encoding the deletion mark of pod %q: %w", pod.Name, err)
 	}
 	return c.kube.CoreV1().RESTClient().Patch(types.StrategicMergePatchType).Namespace(namespace).Resource("pods").Name(pod.Name).
 		SetHeader("Accept", partialmeta.OnlyMetadata).Body(body).Do(ctx).Error()
@@ -175,7 +175,7 @@ func (c apiClient) CreateNative(ctx context.Context, g *schedulingv1beta1.PodGro
 func (c apiClient) ResizeNative(ctx context.Context, g *schedulingv1beta1.PodGroup) (*schedulingv1beta1.PodGroup, error) {
 	patch, err := reconcile.PatchOf(g, map[string]any{"schedulingPolicy": g.Spec.SchedulingPolicy})
 	if err != nil {
-		return nil, fmt.Errorf("writing the size of PodGroup %q: %w", g.Name, err)
+		return nil, fmt.Errorf("encoding the size of PodGroup %q: %w", g.Name, err)
 	}
 	return c.kube.SchedulingV1beta1().PodGroups(g.Namespace).Patch(ctx, g.Name, types.MergePatchType, patch, metav1.PatchOptions{})
 }
@@ -199,7 +199,7 @@ func (c apiClient) Get(ctx context.Context, like metav1.Object) (metav1.Object, 
 	return nil, unsupportedType(like)
 }
 
-func unsupportedType(o metav1.Object) error { return fmt.Errorf("objects of type %T are not known", o) }
+func unsupportedType(o metav1.Object) error { return fmt.Errorf("unsupported object type %T", o) }
 
 func (c apiClient) Create(ctx context.Context, o metav1.Object) (err error) {
 	namespace := o.GetNamespace()

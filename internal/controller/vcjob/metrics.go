@@ -21,7 +21,7 @@ var (
 		Subsystem: "volcano", Name: "job_failed_phase_count", Help: "Number of times a Job entered the phase Failed", StabilityLevel: metrics.ALPHA,
 	}, []string{"job_name", "queue_name"})
 	vcjobPodLatency = metrics.NewHistogram(&metrics.HistogramOpts{
-		Subsystem: "volcano", Name: "controller_job_to_pod_creation_latency_milliseconds", Help: "Time from the creation of a Job to that of each of its pods",
+		Subsystem: "volcano", Name: "controller_job_to_pod_creation_latency_milliseconds", Help: "Time from the creation of a Job to the creation of each of its pods",
 		Buckets: metrics.ExponentialBucketsRange(50, 60000, 30), StabilityLevel: metrics.ALPHA,
 	})
 )

@@ -196,7 +196,7 @@ func TestOversizedJobIsReportedAndSkipped(t *testing.T) {
 	j.Namespace, j.Name = "default", "j"
 	simulate.Add(w.cluster, j)
 	w.settle()
-	if want := "j Warning FailedCreate: The job has more than the 1000000 pods that a job may have"; len(w.events) != 1 || w.events[0] != want {
+	if want := "j Warning FailedCreate: The job exceeds the limit of 1000000 pods"; len(w.events) != 1 || w.events[0] != want {
 		t.Errorf("events %q, want %q", w.events, want)
 	}
 	if w.phase() != "" || len(w.cluster.Pods()) > 0 {

@@ -33,7 +33,7 @@ func (c *Controller) syncJob(ctx context.Context, key string) error {
 		return c.dropCommands(ctx, key)
 	}
 	if vcjob.TooLarge(cached) {
-		c.events.Event(cached, corev1.EventTypeWarning, vcjob.ReasonFailedCreate, fmt.Sprintf("The job has more than the %d pods that a job may have", vcjob.MaxPods))
+		c.events.Event(cached, corev1.EventTypeWarning, vcjob.ReasonFailedCreate, fmt.Sprintf("The job exceeds the limit of %d pods", vcjob.MaxPods))
 		return nil
 	}
 	state, isNew := c.states.Ensure(cached.UID, newJobState)
@@ -183,7 +183,7 @@ func (s *jobSync) resolveLostWrites(ctx context.Context) error {
 		case err != nil:
 			return fmt.Errorf("checking whether the status of Job %s was stored: %w", s.key, err)
 		case live.UID != s.job.UID:
-			return fmt.Errorf("reading Job %s: it was replaced by another of its name", s.key)
+			return fmt.Errorf("reading Job %s: it was replaced by a Job of the same name", s.key)
 		}
 		s.state.statusUnknown = false
 		s.adopt(live)

@@ -68,7 +68,7 @@ func withSenderAsUser(next http.Handler) http.Handler {
 		ctx := req.Context()
 		sender, ok := senderOf(ctx)
 		if !ok {
-			http.Error(w, "the request has no sender", http.StatusUnauthorized)
+			http.Error(w, "the request has no user", http.StatusUnauthorized)
 			return
 		}
 		ctx = withoutRecord(request.WithUser(ctx, sender))

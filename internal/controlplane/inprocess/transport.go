@@ -1,12 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package inprocess lets the parts of one process reach an HTTP server of the same process without a connection: a request is a
-// call of its handler. Encryption, framing and system calls fall away, which for an API server are a good part of what a small
-// request costs.
+// Package inprocess lets components send HTTP requests to a server in the same process by calling its handler. That
+// avoids TLS, framing and system calls, which are a large share of the cost of a small API request.
 //
-// A Transport is the client's side. It can send for one user alone, and the server needs no proof of that: ShortenChain lets requests of
-// Transports past what an API server does to find out who asks, and to guard itself against strangers. What the user may do is looked at
-// as for everybody else.
+// A Transport is the client side, and has one fixed user. ShortenChain lets its requests skip authentication and the
+// filters that protect the API server from external clients. They are authorized like any other request.
 package inprocess
 
 import (
@@ -112,9 +110,9 @@ func (t *Transport) serve(w *response, req *http.Request, end func()) {
 			w.WriteHeader(http.StatusOK) // if it has written nothing
 			w.body.close(io.EOF)
 		default:
-			err := errors.New("the server has broken the answer off")
+			err := errors.New("the server aborted the response")
 			if cause, ok := p.(error); !ok || !errors.Is(cause, http.ErrAbortHandler) {
-				err = fmt.Errorf("the server has broken the answer off: %v", p)
+				err = fmt.Errorf("the server aborted the response: %v", p)
 			}
 			w.fail(err)
 			w.body.close(err)
@@ -213,7 +211,7 @@ func (b *body) Close() error {
 	return nil
 }
 
-var errClosed = errors.New("reading the answer: its body is closed")
+var errClosed = errors.New("reading the response: its body is closed")
 
 // maxBuffered is how many bytes an answer may be ahead of its reader.
 const maxBuffered = 256 << 10

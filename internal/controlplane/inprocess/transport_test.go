@@ -144,7 +144,7 @@ func TestAHandlerThatBreaksOffIsAnError(t *testing.T) {
 				_, err = io.ReadAll(answer.Body)
 				answer.Body.Close()
 			}
-			if err == nil || !strings.Contains(err.Error(), "broken the answer off") {
+			if err == nil || !strings.Contains(err.Error(), "aborted the response") {
 				t.Errorf("error %v", err)
 			}
 		})

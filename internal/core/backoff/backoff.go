@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package backoff says how long to wait after failures. It reads no clock: every function is given the instants it needs.
+// Package backoff computes retry delays after failures. It reads no clock; callers pass in the times.
 package backoff
 
 import "time"

@@ -77,7 +77,7 @@ func (d *decision) timesBetween(from, to time.Time) ([]time.Time, error) {
 		return nil, fmt.Errorf("reading the schedule: %w", err)
 	}
 	if d.r.isSubMinute() {
-		return nil, fmt.Errorf("the schedule %q is due more than once a minute, but Jobs are named by the minute", s)
+		return nil, fmt.Errorf("the schedule %q fires more than once a minute, but Jobs are named by the minute", s)
 	}
 	due := s.Next(from.Add(-1))
 	if period := s.Every(); period > 0 { // keep the phase of the regular runs

@@ -50,13 +50,13 @@ func (d *decision) prune() {
 			if r, ok := d.m.kept[c.UID]; ok {
 				kept = put(kept, c.UID, r)
 				if wait := r.at.Sub(d.o.Now); wait > 0 && wait <= d.o.Options.RetryMax { // longer: the clock was set back
-					d.because("%s could not be deleted: it is tried again at %s", c.Name, formatTime(r.at))
+					d.because("%s could not be deleted: retrying at %s", c.Name, formatTime(r.at))
 					d.wake(r.at)
 					continue
 				}
 			}
 			d.plan.Prune = append(d.plan.Prune, Deletion{Name: c.Name, UID: c.UID, due: c.Due, created: c.Created})
-			d.because("%s is one more %s Job than are kept", c.Name, c.Result)
+			d.because("%s exceeds the history limit for %s Jobs", c.Name, c.Result)
 		}
 	}
 	d.m.kept = kept

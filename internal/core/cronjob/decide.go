@@ -225,7 +225,7 @@ func (d *decision) mayStart() bool {
 		} else if news {
 			d.emit(UnparseableSchedule, c.Spec.Schedule, r.parseErr)
 		}
-		d.because("the schedule cannot be read")
+		d.because("the schedule is invalid")
 		return false
 	}
 	if r.schedule.Next(d.anchor()).IsZero() {

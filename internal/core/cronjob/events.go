@@ -94,7 +94,7 @@ func VolcanoWording() Wording {
 		UnparseableSchedule: {warning, "UnParseableCronJobSchedule", "unparseable schedule: %q : %s"},
 		AlreadyActive:       {normal, "ForbidConcurrent", "Not starting job because an earlier one is active and concurrencyPolicy is Forbid"},
 		ReplacedJob:         {normal, "ReplaceConcurrent", "Deleting active job %s because concurrencyPolicy is Replace"},
-		ForeignJob:          {warning, "ForeignJob", "The name of the job is taken: %v"},
+		ForeignJob:          {warning, "ForeignJob", "The job name is already in use: %v"},
 	} {
 		w.Events[topic] = event
 	}

@@ -311,7 +311,7 @@ func (l Ledger) clone() Ledger {
 }
 
 // errLedger says that a text is not the ledger of the CronJob in question.
-var errLedger = errors.New("no ledger of this CronJob")
+var errLedger = errors.New("no valid run history for this CronJob")
 
 // ledgerVersion is the first word of the text. Another version is not read.
 const ledgerVersion = "1"
@@ -429,7 +429,7 @@ func DecodeLedger(text string, uid types.UID) (Ledger, error) {
 			return Ledger{}, err
 		}
 		if !more {
-			return Ledger{}, fmt.Errorf("reading a ledger: %w: it has no entries", errLedger)
+			return Ledger{}, fmt.Errorf("parsing the run history: %w: it has no entries", errLedger)
 		}
 	}
 	if rest == "" {
@@ -452,7 +452,7 @@ func DecodeLedger(text string, uid types.UID) (Ledger, error) {
 
 func (l *Ledger) decodeHead(word string) error {
 	if len(word) < 2 {
-		return fmt.Errorf("reading %q of a ledger: %w", word, errLedger)
+		return fmt.Errorf("parsing %q in the run history: %w", word, errLedger)
 	}
 	letter, value := word[0], word[1:]
 	if letter == 'K' {
@@ -461,7 +461,7 @@ func (l *Ledger) decodeHead(word string) error {
 	}
 	n, err := strconv.ParseInt(value, 36, 64)
 	if err != nil || n > maxUnix || n < 0 {
-		return fmt.Errorf("reading %q of a ledger: %w", word, errLedger)
+		return fmt.Errorf("parsing %q in the run history: %w", word, errLedger)
 	}
 	switch letter {
 	case 'A':
@@ -481,7 +481,7 @@ func (l *Ledger) decodeHead(word string) error {
 	case 'H':
 		l.Adopted = n
 	default:
-		return fmt.Errorf("reading %q of a ledger: %w", word, errLedger)
+		return fmt.Errorf("parsing %q in the run history: %w", word, errLedger)
 	}
 	return nil
 }
@@ -491,7 +491,9 @@ const maxUnix = 253402300799
 
 // decodeTick reads an entry; last is the scheduled time before it.
 func decodeTick(word string, last int64) (Tick, error) {
-	bad := func() (Tick, error) { return Tick{}, fmt.Errorf("reading entry %q of a ledger: %w", word, errLedger) }
+	bad := func() (Tick, error) {
+		return Tick{}, fmt.Errorf("parsing entry %q of the run history: %w", word, errLedger)
+	}
 	head, detail, _ := strings.Cut(word, ":")
 	delta, head, err := leadingNumber(head)
 	if err != nil || head == "" || delta < 0 || delta > maxUnix || last+delta > maxUnix || last > 0 && delta == 0 {

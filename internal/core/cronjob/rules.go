@@ -171,8 +171,8 @@ func parseRules(c *CronJob, zones schedule.Zones, local *time.Location) *Rules {
 	r.schedule = s.In(zone).WithDST(r.dst).WithBothDays(r.bothDays)
 	if r.queues() && r.isSubMinute() {
 		// Jobs are named by the minute: a queue could not start them all.
-		r.annotationErrs = append(r.annotationErrs, fmt.Errorf("annotations %s and %s are ignored: the schedule %q is due more than once a minute, "+
-			"and only one Job a minute can be started: use @every 1m or more", AnnotationCatchUp, AnnotationConcurrency, s))
+		r.annotationErrs = append(r.annotationErrs, fmt.Errorf("annotations %s and %s are ignored: the schedule %q fires more than once a minute, and only one Job a"+
+			" minute can be started: use @every 1m or more", AnnotationCatchUp, AnnotationConcurrency, s))
 		r.concurrency, r.catchUp = c.Spec.Concurrency, CatchUpLatest
 	}
 	return r
@@ -248,7 +248,7 @@ func (r *Rules) annotations(c *CronJob) []error {
 	}, "future-only or upstream")
 	n.oneOf(AnnotationConcurrency, map[string]func(){"Enqueue": func() {
 		if c.Spec.Concurrency == Replace {
-			n.bad(AnnotationConcurrency, "Enqueue contradicts spec.concurrencyPolicy Replace: remove one of them")
+			n.bad(AnnotationConcurrency, "Enqueue conflicts with spec.concurrencyPolicy Replace: remove one of them")
 			return
 		}
 		r.concurrency = Enqueue
@@ -284,7 +284,7 @@ func (r *Rules) annotations(c *CronJob) []error {
 		n.errs = append(n.errs, err)
 	}
 	for _, problem := range suggest.Annotations(n.of, "CronJobs", known) {
-		n.errs = append(n.errs, errors.New(problem+"; those of its Jobs belong in spec.jobTemplate.metadata.annotations"))
+		n.errs = append(n.errs, errors.New(problem+"; Job annotations belong in spec.jobTemplate.metadata.annotations"))
 	}
 	return n.errs
 }
@@ -331,7 +331,7 @@ func (n *annotationReader) oneOf(key string, values map[string]func(), choice st
 		apply()
 		return
 	}
-	n.bad(key, "%q is not known: use %s", text, choice)
+	n.bad(key, "unknown value %q: use %s", text, choice)
 }
 
 func (n *annotationReader) number(key string, low, high int, apply func(int)) {

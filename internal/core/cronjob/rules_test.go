@@ -38,14 +38,14 @@ func TestAnnotationsAreReadOrRefusedInWords(t *testing.T) {
 		"dst":               {newCronJob(hourly, annotated(AnnotationDST, "both")), plain(func(r *asRead) { r.DST = schedule.Both })},
 		"dst upstream":      {newCronJob(hourly, annotated(AnnotationDST, "upstream")), plain(func(*asRead) {})},
 		"dst unknown": {newCronJob(hourly, annotated(AnnotationDST, "Once")), plain(func(r *asRead) {
-			r.Bad = []string{`annotation drover.dev/dst is ignored: "Once" is not known: use upstream, once, skip or both`}
+			r.Bad = []string{`annotation drover.dev/dst is ignored: unknown value "Once": use upstream, once, skip or both`}
 		})},
 		"catch-up all with a limit": {newCronJob(hourly, annotated(AnnotationCatchUp, "all", AnnotationCatchUpLimit, "7")), plain(func(r *asRead) {
 			r.CatchUp, r.Limit = CatchUpAll, 7
 		})},
 		"catch-up none": {newCronJob(hourly, annotated(AnnotationCatchUp, "none")), plain(func(r *asRead) { r.CatchUp = CatchUpNone })},
 		"catch-up unknown": {newCronJob(hourly, annotated(AnnotationCatchUp, "some")), plain(func(r *asRead) {
-			r.Bad = []string{`annotation drover.dev/catch-up is ignored: "some" is not known: use latest, none or all`}
+			r.Bad = []string{`annotation drover.dev/catch-up is ignored: unknown value "some": use latest, none or all`}
 		})},
 		"a limit of nothing to catch up": {newCronJob(hourly, annotated(AnnotationCatchUpLimit, "7")), plain(func(r *asRead) {
 			r.Bad = []string{"annotation drover.dev/catch-up-limit is ignored: it needs the annotation drover.dev/catch-up with the value all, or drover.dev/concurrency with the value Enqueue"}
@@ -63,7 +63,7 @@ func TestAnnotationsAreReadOrRefusedInWords(t *testing.T) {
 		})},
 		"on-edit": {newCronJob(hourly, annotated(AnnotationOnEdit, "future-only")), plain(func(r *asRead) { r.FutureOnly = true })},
 		"on-edit unknown": {newCronJob(hourly, annotated(AnnotationOnEdit, "")), plain(func(r *asRead) {
-			r.Bad = []string{`annotation drover.dev/on-edit is ignored: "" is not known: use future-only or upstream`}
+			r.Bad = []string{`annotation drover.dev/on-edit is ignored: unknown value "": use future-only or upstream`}
 		})},
 		"Enqueue": {newCronJob(hourly, annotated(AnnotationConcurrency, "Enqueue", AnnotationMaxActive, "3", AnnotationCatchUpLimit, "5")), plain(func(r *asRead) {
 			r.Concurrency, r.MaxActive, r.Limit = Enqueue, 3, 5
@@ -74,22 +74,22 @@ func TestAnnotationsAreReadOrRefusedInWords(t *testing.T) {
 		"Enqueue against Replace": {newCronJob(hourly, policy(batchv1.ReplaceConcurrent), annotated(AnnotationConcurrency, "Enqueue", AnnotationMaxActive, "2")), plain(func(r *asRead) {
 			r.Concurrency = Replace
 			r.Bad = []string{
-				"annotation drover.dev/concurrency is ignored: Enqueue contradicts spec.concurrencyPolicy Replace: remove one of them",
+				"annotation drover.dev/concurrency is ignored: Enqueue conflicts with spec.concurrencyPolicy Replace: remove one of them",
 				"annotation drover.dev/max-active is ignored: it needs the annotation drover.dev/concurrency with the value Enqueue",
 			}
 		})},
 		"another policy as annotation": {newCronJob(hourly, annotated(AnnotationConcurrency, "Forbid")), plain(func(r *asRead) {
-			r.Bad = []string{`annotation drover.dev/concurrency is ignored: "Forbid" is not known: use Enqueue; other policies belong in spec.concurrencyPolicy`}
+			r.Bad = []string{`annotation drover.dev/concurrency is ignored: unknown value "Forbid": use Enqueue; other policies belong in spec.concurrencyPolicy`}
 		})},
 		"an annotation for its Jobs": {newCronJob(hourly, annotated("drover.dev/start-timeout", "5m")), plain(func(r *asRead) {
-			r.Bad = []string{"annotation drover.dev/start-timeout is ignored: CronJobs know none of that name; those of its Jobs belong in spec.jobTemplate.metadata.annotations"}
+			r.Bad = []string{"annotation drover.dev/start-timeout is ignored: CronJobs have no such annotation; Job annotations belong in spec.jobTemplate.metadata.annotations"}
 		})},
 		"max-active of nothing": {newCronJob(hourly, annotated(AnnotationConcurrency, "Enqueue", AnnotationMaxActive, "0")), plain(func(r *asRead) {
 			r.Concurrency = Enqueue
 			r.Bad = []string{`annotation drover.dev/max-active is ignored: "0" is not an integer from 1 to 2147483647`}
 		})},
 		"a queue for a schedule of seconds": {newCronJob("@every 10s", annotated(AnnotationConcurrency, "Enqueue")), plain(func(r *asRead) {
-			r.Bad = []string{`annotations drover.dev/catch-up and drover.dev/concurrency are ignored: the schedule "@every 10s" is due more than once a minute, and only one Job a minute can be started: use @every 1m or more`}
+			r.Bad = []string{`annotations drover.dev/catch-up and drover.dev/concurrency are ignored: the schedule "@every 10s" fires more than once a minute, and only one Job a minute can be started: use @every 1m or more`}
 		})},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -15,12 +15,12 @@ func (d *decision) start() {
 		return
 	}
 	if d.now.Before(d.ledger.Until) && !d.isSetBack() {
-		d.because("the clock is behind: everything until %s is done", formatTime(d.ledger.Until))
+		d.because("the clock is behind: all runs through %s were already handled", formatTime(d.ledger.Until))
 		d.wake(d.ledger.Until.Add(d.r.offset))
 		return
 	}
 	if due[0].Equal(d.m.failedDue) && d.o.Now.Before(d.m.retryAt) {
-		d.because("the start for %s did not work: it is tried again at %s", formatTime(due[0]), formatTime(d.m.retryAt))
+		d.because("starting the run of %s failed: retrying at %s", formatTime(due[0]), formatTime(d.m.retryAt))
 		d.wake(d.m.retryAt)
 		return
 	}
@@ -72,7 +72,7 @@ func (d *decision) replace() bool {
 		if c := d.children[ref.UID]; c != nil {
 			del.due, del.created = c.Due, c.Created
 			if d.isUnstored(c) {
-				d.because("%s is to be replaced once the status says that it was started", c.Name)
+				d.because("%s will be replaced once the status records its start", c.Name)
 				d.plan.AfterStore, d.plan.Replace = true, nil
 				return false
 			}
@@ -83,7 +83,7 @@ func (d *decision) replace() bool {
 		d.emit(ReplacedJob, del.Name)
 	}
 	if n := len(d.plan.Replace); n > 0 {
-		d.because("takes the place of %s", english.Plural(n, "Job", ""))
+		d.because("replaces %s", english.Plural(n, "Job", ""))
 	}
 	return true
 }
@@ -125,7 +125,7 @@ func (d *decision) candidates() []time.Time {
 		}
 		return d.queue()
 	case d.held:
-		d.because("the schedule was edited just now: due times of before wait for another reason to look")
+		d.because("the schedule was just edited: earlier scheduled times wait for the next sync")
 		return nil
 	}
 	if due := d.latest(); !due.IsZero() {
@@ -141,7 +141,7 @@ func (d *decision) latest() time.Time {
 	due := run.Last
 	if run.Count == 0 {
 		if d.anchor().After(d.now) {
-			d.because("the last start, or the creation, lies in the future: %s", formatTime(d.anchor()))
+			d.because("the last start or the creation time is in the future: %s", formatTime(d.anchor()))
 		}
 		return time.Time{}
 	}
@@ -157,7 +157,7 @@ func (d *decision) latest() time.Time {
 		}
 		return time.Time{}
 	case d.isPast(due):
-		d.because("%s was due before the schedule was edited or resumed", formatTime(due))
+		d.because("%s was scheduled before the schedule was edited or resumed", formatTime(due))
 		return time.Time{}
 	case d.r.catchUp == CatchUpNone && !d.onTime(due, entry):
 		d.because("%s was missed, and is not caught up", formatTime(due))
@@ -167,7 +167,7 @@ func (d *decision) latest() time.Time {
 		d.emit(TooManyMissedTimes)
 	}
 	if d.tooLate(due) {
-		d.because("%s is too late by now", formatTime(due))
+		d.because("%s is past its starting deadline", formatTime(due))
 		d.miss(due, entry, isNew)
 		return time.Time{}
 	}
@@ -286,7 +286,7 @@ func (d *decision) boundQueue() {
 		missed = l.Ticks[i].Through
 	}
 	if !missed.IsZero() {
-		d.because("%s and what waited before it is too late by now", formatTime(missed))
+		d.because("%s and earlier queued runs are past their starting deadline", formatTime(missed))
 		d.emit(MissSchedule, missed.UTC().Format(time.RFC1123Z))
 	}
 
@@ -297,7 +297,7 @@ func (d *decision) boundQueue() {
 		}
 	}
 	if excess > 0 {
-		d.because("more due times than may wait: %d too many", excess)
+		d.because("queued runs exceed the limit by %d", excess)
 	}
 	for i := 0; i < len(l.Ticks) && excess > 0; i++ {
 		if !d.waits(&l.Ticks[i]) {

@@ -8,7 +8,7 @@ import (
 )
 
 // ErrBlocked means that active Jobs and the concurrency policy prevent a manual start.
-var ErrBlocked = errors.New("the concurrency policy lets no other Job start now")
+var ErrBlocked = errors.New("the concurrency policy does not allow another Job now")
 
 // ErrDeleting says that a CronJob is being deleted and starts nothing any more.
 var ErrDeleting = errors.New("the CronJob is being deleted")

@@ -34,7 +34,7 @@ func TestTriggeringByHand(t *testing.T) {
 			newCronJob(hourly, append(active, policy(batchv1.ForbidConcurrent))...),
 			[]Child{running},
 			true,
-			outcome{Error: "triggering default/cj: the concurrency policy lets no other Job start now: cj-24394200 is active and the policy is Forbid"},
+			outcome{Error: "triggering default/cj: the concurrency policy does not allow another Job now: cj-24394200 is active and the policy is Forbid"},
 		},
 		"a Job has just ended under Forbid": {
 			newCronJob(hourly, append(active, policy(batchv1.ForbidConcurrent))...),
@@ -52,7 +52,7 @@ func TestTriggeringByHand(t *testing.T) {
 			newCronJob(hourly, policy(batchv1.ReplaceConcurrent)),
 			[]Child{running},
 			true,
-			outcome{Error: "triggering default/cj: the concurrency policy lets no other Job start now: its last start is not stored yet, try again in a second"},
+			outcome{Error: "triggering default/cj: the concurrency policy does not allow another Job now: its last start is not stored yet, try again in a second"},
 		},
 		"places are left under Enqueue": {
 			newCronJob(hourly, append(active, annotated(AnnotationConcurrency, "Enqueue", AnnotationMaxActive, "2"))...),
@@ -64,7 +64,7 @@ func TestTriggeringByHand(t *testing.T) {
 			newCronJob(hourly, append(active, listing(job("2016-05-19 09:00:00")), annotated(AnnotationConcurrency, "Enqueue", AnnotationMaxActive, "2"))...),
 			[]Child{running, job("2016-05-19 09:00:00")},
 			true,
-			outcome{Error: "triggering default/cj: the concurrency policy lets no other Job start now: cj-24394200, one of 2 Jobs, is active and the policy is Enqueue"},
+			outcome{Error: "triggering default/cj: the concurrency policy does not allow another Job now: cj-24394200, one of 2 Jobs, is active and the policy is Enqueue"},
 		},
 		"being deleted": {
 			newCronJob(hourly, func(c *batchv1.CronJob) { c.DeletionTimestamp = &metav1.Time{Time: at(created)} }), nil, false,

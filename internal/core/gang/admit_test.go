@@ -68,7 +68,7 @@ func TestAdmit(t *testing.T) {
 		return keyed{Key: key, Grant: &Share{pods, cpu(cpus)}}
 	}
 	wait := func(key, text string) keyed { return keyed{Key: key, Waits: text} }
-	behind := `waits in queue "q" behind others that came earlier or have a higher priority`
+	behind := `waiting in queue "q" behind PodGroups that came earlier or have a higher priority`
 	for name, tc := range map[string]struct {
 		queues []Queue
 		groups []Group
@@ -111,7 +111,7 @@ func TestAdmit(t *testing.T) {
 		"what can never fit holds nobody up": {
 			[]Queue{ten},
 			[]Group{group("huge", 1, 11), group("small", 2, 1)},
-			[]keyed{wait("huge", `needs 11 CPUs at once, and queue "q" may never have more than 10 CPUs: raise its capability or request less`), grant("small", 1, 1)},
+			[]keyed{wait("huge", `needs 11 CPUs at once and can never fit, because queue "q" is limited to 10 CPUs: raise its capability or request less`), grant("small", 1, 1)},
 		},
 		"nothing is limited that a capability does not name": {
 			[]Queue{{Name: "q", Capability: Amounts{"gpu": 1}}},

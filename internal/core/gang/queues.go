@@ -98,7 +98,7 @@ func (t queueTree) rejects(e *entry) string {
 	for _, q := range chain {
 		for _, name := range q.limited {
 			if need, limit := e.Min.Amounts[name], q.Capability[name]; need > limit {
-				return fmt.Sprintf("needs %s at once, and queue %q may never have more than %s: raise its capability or request less",
+				return fmt.Sprintf("needs %s at once and can never fit, because queue %q is limited to %s: raise its capability or request less",
 					words(name, need), q.Name, words(name, limit))
 			}
 		}
@@ -136,7 +136,7 @@ func (t queueTree) mustQueue(e *entry) bool {
 // lacks says why more does not fit e's queue now.
 func (t queueTree) lacks(e *entry, more Amounts) string {
 	// No position is given: it would change the status of every waiting PodGroup with each admission.
-	const behind = "waits in queue %q behind others that came earlier or have a higher priority"
+	const behind = "waiting in queue %q behind PodGroups that came earlier or have a higher priority"
 	if t.mustQueue(e) {
 		return fmt.Sprintf(behind, e.Queue)
 	}

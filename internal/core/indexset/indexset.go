@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package indexset holds sets of completion indexes and reads and writes the text form in which a Job's status keeps them,
-// such as "0,2-4,7,8".
+// Package indexset implements sets of completion indexes and their text format in a Job's status, such as "0,2-4,7,8".
 //
-// A set is kept as ascending runs, so that its cost follows the number of gaps and not the number of indexes: a Job that has
-// completed 0 to 99,999 is one run. The package decides nothing; start reading at Set.
+// A set is stored as ascending ranges, so its cost depends on the number of gaps, not of indexes: 0 to 99,999 is one
+// range. Start reading at Set.
 //
 // Source of the text form: Kubernetes v1.37, status.completedIndexes and status.failedIndexes of batch/v1 Job.
 package indexset

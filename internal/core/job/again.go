@@ -25,7 +25,7 @@ const (
 // Reasons why there is nothing to retry.
 var (
 	ErrGoesOn        = errors.New("it has not finished yet")
-	ErrNothingFailed = errors.New("nothing of it has failed")
+	ErrNothingFailed = errors.New("it has no failures to retry")
 )
 
 // Remainder is what is left to do of a Job that has ended.

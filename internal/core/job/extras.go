@@ -104,7 +104,7 @@ func parseBackoff(text string) (backoff.Policy, error) {
 	for part := range strings.SplitSeq(text, ",") {
 		name, value, ok := strings.Cut(strings.TrimSpace(part), "=")
 		if !ok {
-			return p, fmt.Errorf("%q is not NAME=VALUE; write it like base=2s,factor=2,max=1m", part)
+			return p, fmt.Errorf("%q is not NAME=VALUE; for example: base=2s,factor=2,max=1m", part)
 		}
 		if seen[name] {
 			return p, fmt.Errorf("%s is set twice", name)
@@ -141,7 +141,7 @@ func parseBackoff(text string) (backoff.Policy, error) {
 func parseDuration(name, text string, least, most time.Duration) (time.Duration, error) {
 	d, err := time.ParseDuration(text)
 	if err != nil {
-		return 0, fmt.Errorf("%s %q is not a duration; write it like 90s or 5m", name, text)
+		return 0, fmt.Errorf("%s %q is not a duration; for example: 90s or 5m", name, text)
 	}
 	if d < least || d > most {
 		return 0, fmt.Errorf("%s %v is not between %v and %v", name, d, least, most)

@@ -28,15 +28,15 @@ func TestAnnotationsAskForMoreThanKubernetesOffers(t *testing.T) {
 		"a part of the back-off":          {annotations: map[string]string{BackoffAnnotation: "max=30s"}, want: Extras{Backoff: policy(10*time.Second, 30*time.Second, 2)}},
 		"a base beyond the usual longest": {annotations: map[string]string{BackoffAnnotation: "base=1h"}, want: Extras{Backoff: policy(time.Hour, time.Hour, 2)}},
 		"a base beyond its own longest":   {annotations: map[string]string{BackoffAnnotation: "base=1h,max=1m"}, problem: "annotation drover.dev/backoff is ignored: base 1h0m0s is more than max 1m0s"},
-		"a back-off that is only a time":  {annotations: map[string]string{BackoffAnnotation: "10s"}, problem: `"10s" is not NAME=VALUE; write it like base=2s,factor=2,max=1m`},
+		"a back-off that is only a time":  {annotations: map[string]string{BackoffAnnotation: "10s"}, problem: `"10s" is not NAME=VALUE; for example: base=2s,factor=2,max=1m`},
 		"a part that is not known":        {annotations: map[string]string{BackoffAnnotation: "jitter=1"}, problem: `"jitter" is not a valid key; use base, factor or max`},
 		"a part twice":                    {annotations: map[string]string{BackoffAnnotation: "base=1s,base=2s"}, problem: "base is set twice"},
 		"a factor that shrinks":           {annotations: map[string]string{BackoffAnnotation: "factor=0.5"}, problem: `factor "0.5" is not a number from 1 to 100`},
 		"a factor that is no number":      {annotations: map[string]string{BackoffAnnotation: "factor=NaN"}, problem: `factor "NaN" is not a number`},
 		"a base of nothing":               {annotations: map[string]string{BackoffAnnotation: "base=0s"}, problem: "base 0s is not between 100ms and 24h0m0s"},
-		"a timeout without a unit":        {annotations: map[string]string{StartTimeoutAnnotation: "300"}, problem: `the value "300" is not a duration; write it like 90s or 5m`},
+		"a timeout without a unit":        {annotations: map[string]string{StartTimeoutAnnotation: "300"}, problem: `the value "300" is not a duration; for example: 90s or 5m`},
 		"a timeout that is negative":      {annotations: map[string]string{StartTimeoutAnnotation: "-5m"}, problem: "the value -5m0s is not between 1s and 720h0m0s"},
-		"a name that is mistyped":         {annotations: map[string]string{"drover.dev/backof": "base=1s"}, problem: "annotation drover.dev/backof is ignored: Jobs know none of that name; drover.dev/backoff may be meant"},
+		"a name that is mistyped":         {annotations: map[string]string{"drover.dev/backof": "base=1s"}, problem: "annotation drover.dev/backof is ignored: Jobs have no such annotation; did you mean drover.dev/backoff?"},
 		"neither true nor false":          {annotations: map[string]string{RetainFailedLogsAnnotation: "yes"}, problem: `"yes" is neither true nor false`},
 	}
 	for name, c := range cases {

@@ -85,7 +85,7 @@ type GroupStep struct {
 var ErrGroup = errors.New("grouping the pods for the scheduler")
 
 // ErrScheduling is an ErrGroup for which spec.scheduling of the Job is to blame.
-var ErrScheduling = fmt.Errorf("%w as spec.scheduling says", ErrGroup)
+var ErrScheduling = fmt.Errorf("%w according to spec.scheduling", ErrGroup)
 
 // IsNew reports whether nothing has come of a Job yet, so that its groups may still be made. pods is how many it has.
 func IsNew(j *batchv1.Job, pods int) bool {
@@ -125,15 +125,15 @@ func groupOfOwn(j *batchv1.Job, g Grouping, isNew bool) (GroupStep, error) {
 	}
 	switch {
 	case len(own) > 1:
-		return GroupStep{Because: fmt.Sprintf("the Job has %d Workloads, and which one counts is not known", len(own))}, nil
+		return GroupStep{Because: fmt.Sprintf("the Job has %d Workloads, expected one", len(own))}, nil
 	case len(own) == 0 && !isNew:
-		return GroupStep{Because: "the Job has begun without a Workload"}, nil
+		return GroupStep{Because: "the Job started without a Workload"}, nil
 	case len(own) == 0:
 		return GroupStep{CreateWorkload: newWorkload(j, template), Because: "the Job is new"}, nil
 	}
 	workload := own[0]
 	if n := len(workload.Spec.PodGroupTemplates); n != 1 {
-		return GroupStep{}, fmt.Errorf("%w: Workload %q has %d podGroupTemplates, and a Job has one", ErrGroup, workload.Name, n)
+		return GroupStep{}, fmt.Errorf("%w: Workload %q has %d podGroupTemplates, expected one", ErrGroup, workload.Name, n)
 	}
 	step, group := existingGroup(j, g, workload.Name)
 	if group == nil {
@@ -189,7 +189,7 @@ func existingGroup(j *batchv1.Job, g Grouping, workload string) (GroupStep, *sch
 	case 1:
 		return GroupStep{}, own[0]
 	}
-	return GroupStep{Because: fmt.Sprintf("the Job has %d PodGroups, and which one counts is not known", len(own))}, nil
+	return GroupStep{Because: fmt.Sprintf("the Job has %d PodGroups, expected one", len(own))}, nil
 }
 
 // follow gives a PodGroup the size that the policy wants.

@@ -138,7 +138,7 @@ func TestGroupsOfJobs(t *testing.T) {
 		because string
 	}{
 		"every Job gets one, not only gangs":      {job: groupedJob(), steps: []string{"create Workload", "create PodGroup"}},
-		"a Job that has begun does not":           {job: groupedJob(), begun: true, because: "has begun"},
+		"a Job that has begun does not":           {job: groupedJob(), begun: true, because: "started without"},
 		"a Workload that a user has made is left": {job: groupedJob(), have: Grouping{Workloads: []*schedulingv1beta1.Workload{foreign}}, steps: []string{"create Workload", "create PodGroup"}},
 		"a group in the template goes first": {
 			job:     groupedJob(func(j *batchv1.Job) { j.Spec.Template.Spec.SchedulingGroup = &corev1.PodSchedulingGroup{} }),

@@ -181,7 +181,7 @@ func (d *decision) tidy() {
 	}
 	for _, e := range d.entries {
 		if e.job != nil && !e.gone && e.job.DeletionTimestamp == nil {
-			d.because("%s is not kept", e.Job)
+			d.because("%s is not retained", e.Job)
 			d.plan.Delete = append(d.plan.Delete, JobKey{e.Job, e.job.UID})
 		}
 	}
@@ -206,17 +206,17 @@ func (d *decision) make() {
 		if template == nil {
 			e.Waits = "there is no jobtemplate " + e.Name
 			d.because("%s: %s", e.Job, e.Waits)
-			d.warn(ReasonTemplateNotFound, "%s waits: there is no jobtemplate %q in namespace %q", e.Job, e.Name, d.f.Namespace)
+			d.warn(ReasonTemplateNotFound, "%s is waiting: there is no jobtemplate %q in namespace %q", e.Job, e.Name, d.f.Namespace)
 			continue
 		}
 		j, err := jobFor(d.f, e.spec, template)
 		if err != nil {
-			e.Waits = "its patch does not fit its template"
+			e.Waits = "its patch cannot be applied to its template"
 			d.because("%s: %v", e.Job, err)
-			d.warn(ReasonInvalidPatch, "%s waits: %v", e.Job, err)
+			d.warn(ReasonInvalidPatch, "%s is waiting: %v", e.Job, err)
 			continue
 		}
-		d.because("%s is to be created", e.Job)
+		d.because("%s will be created", e.Job)
 		d.plan.Create = append(d.plan.Create, j)
 	}
 }

@@ -222,7 +222,7 @@ func TestDecide(t *testing.T) {
 			Observed{Flow: withPhase(newFlow(flow.Flow{Name: "a"}, flow.Flow{Name: "x"}), flow.Pending), Templates: all},
 			digest{
 				Create: []string{"f-a"}, Waits: map[string]string{"x": "there is no jobtemplate x"},
-				Events: []string{`TemplateNotFound: f-x waits: there is no jobtemplate "x" in namespace "ns"`},
+				Events: []string{`TemplateNotFound: f-x is waiting: there is no jobtemplate "x" in namespace "ns"`},
 			},
 		},
 		"a cycle that has slipped through makes nothing": {
@@ -276,14 +276,14 @@ func TestDecide(t *testing.T) {
 			Observed{Flow: probed(http), Templates: all, Jobs: running(probed(http), nil), Pods: pods},
 			digest{
 				Ask: []Question{get("p0"), get("p1")}, Phase: flow.Running, After: ProbePeriod,
-				Waits: map[string]string{"b": "waits for task t of f-a: 0 of 2 pods answer GET /ready on port 8080"},
+				Waits: map[string]string{"b": "waits for task t of f-a: 0 of 2 pods respond to GET /ready on port 8080"},
 			},
 		},
 		"a pod that does not answer is asked again later": {
 			Observed{Flow: probed(http), Templates: all, Jobs: running(probed(http), nil), Pods: pods, Answers: map[Question]bool{get("p0"): true, get("p1"): false}},
 			digest{
 				Phase: flow.Running, After: ProbePeriod,
-				Waits: map[string]string{"b": "waits for task t of f-a: 1 of 2 pods answer GET /ready on port 8080"},
+				Waits: map[string]string{"b": "waits for task t of f-a: 1 of 2 pods respond to GET /ready on port 8080"},
 			},
 		},
 		"a job is made when enough pods answer": {
@@ -300,8 +300,8 @@ func TestDecide(t *testing.T) {
 				Templates: all, Jobs: jobs(jobIn(diamond(), "a", batch.Running)),
 			},
 			digest{
-				Phase: flow.Running, Waits: map[string]string{"b": `asks for task "x", which a does not have`},
-				Events: []string{`ProbeNotPossible: f-b waits for ever: its probe asks for task "x", which a does not have`},
+				Phase: flow.Running, Waits: map[string]string{"b": `probes task "x", which a does not have`},
+				Events: []string{`ProbeNotPossible: f-b can never start: its probe refers to task "x", which a does not have`},
 			},
 		},
 		"a target is made before it is probed": {
@@ -457,7 +457,7 @@ func TestValidate(t *testing.T) {
 		"an entry may not depend on itself": {newFlow(after("a", "a")), []string{"jobflow Flow is not DAG: a depends on a"}},
 		"a name must be one that a job can have": {
 			newFlow(flow.Flow{Name: "a b"}),
-			[]string{"spec.flows[0].name: no job can be named f-a b: name part must consist of alphanumeric characters, '-', '_' or '.', and must start and end with an alphanumeric character (e.g. 'MyName',  or 'my.name',  or '123-abc', regex used for validation is '([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9]')"},
+			[]string{"spec.flows[0].name: invalid job name f-a b: name part must consist of alphanumeric characters, '-', '_' or '.', and must start and end with an alphanumeric character (e.g. 'MyName',  or 'my.name',  or '123-abc', regex used for validation is '([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9]')"},
 		},
 		"probes must be possible": {
 			func() *flow.JobFlow {
@@ -473,7 +473,7 @@ func TestValidate(t *testing.T) {
 				"spec.flows[1].dependsOn.probe.httpGetList[0].port: 70000 is not a valid port: use 1 to 65535",
 				`spec.flows[1].dependsOn.probe.httpGetList[1].path: "/a b" contains whitespace`,
 				"spec.flows[1].dependsOn.probe.tcpSocketList[0].port: 0 is not a valid port: use 1 to 65535",
-				`spec.flows[1].dependsOn.probe.taskStatusList[0].phase: "Happy" is not known: use Pending, Running, Succeeded, Failed, Unknown`,
+				`spec.flows[1].dependsOn.probe.taskStatusList[0].phase: unknown value "Happy": use Pending, Running, Succeeded, Failed, Unknown`,
 			},
 		},
 		"a patch must say which task it means": {

@@ -48,8 +48,8 @@ func (d *decision) waits(e *entry) string {
 	probed := len(e.After) > 0 && e.spec.DependsOn.Probe != nil && !isEmpty(e.spec.DependsOn.Probe)
 	if probed {
 		if task := d.missing(e); task != "" {
-			d.warn(ReasonProbeNotPossible, "%s waits for ever: its probe asks for task %q, which %s does not have", e.Job, task, strings.Join(e.After, ", "))
-			return fmt.Sprintf("asks for task %q, which %s does not have", task, strings.Join(e.After, ", "))
+			d.warn(ReasonProbeNotPossible, "%s can never start: its probe refers to task %q, which %s does not have", e.Job, task, strings.Join(e.After, ", "))
+			return fmt.Sprintf("probes task %q, which %s does not have", task, strings.Join(e.After, ", "))
 		}
 	}
 	for _, name := range e.After {
@@ -93,7 +93,7 @@ func (d *decision) probe(p *flow.Probe, target *entry) string {
 			port = defaultPort
 		}
 		q := Question{Port: port, HTTP: true, Path: "/" + strings.TrimPrefix(h.Path, "/"), HeaderName: h.HTTPHeader.Name, HeaderValue: h.HTTPHeader.Value}
-		if why := d.ask(target, h.TaskName, q, fmt.Sprintf("answer GET %s on port %d", q.Path, port)); why != "" {
+		if why := d.ask(target, h.TaskName, q, fmt.Sprintf("respond to GET %s on port %d", q.Path, port)); why != "" {
 			return why
 		}
 	}

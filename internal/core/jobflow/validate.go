@@ -28,7 +28,7 @@ func Validate(f *flow.JobFlow) []string {
 		entry := &f.Spec.Flows[i]
 		path := fmt.Sprintf("spec.flows[%d]", i)
 		if bad := validation.IsQualifiedName(JobName(f.Name, entry.Name)); len(bad) > 0 {
-			add("%s.name: no job can be named %s: %s", path, JobName(f.Name, entry.Name), strings.Join(bad, ", "))
+			add("%s.name: invalid job name %s: %s", path, JobName(f.Name, entry.Name), strings.Join(bad, ", "))
 		}
 		if on := entry.DependsOn; on != nil && on.Probe != nil {
 			validateProbe(on.Probe, path+".dependsOn.probe", add)
@@ -66,7 +66,7 @@ func validateProbe(p *flow.Probe, path string, add func(string, ...any)) {
 	}
 	for i, s := range p.TaskStatusList {
 		if !slices.Contains(phases, s.Phase) {
-			add("%s.taskStatusList[%d].phase: %q is not known: use %s", path, i, s.Phase, strings.Join(phases, ", "))
+			add("%s.taskStatusList[%d].phase: unknown value %q: use %s", path, i, s.Phase, strings.Join(phases, ", "))
 		}
 	}
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package podstate answers questions about one pod that several kinds of workload ask: is it over, when did it end, which of
-// two should go first. It looks only at the pod it is given and decides nothing.
+// Package podstate provides the pod helpers that workload types share: whether and when a pod finished, and which of
+// two pods to delete first. It is pure.
 package podstate
 
 import (

@@ -112,7 +112,7 @@ func Decide(o Observed) Plan {
 	command := oldest(o.Commands)
 	switch {
 	case command != nil && command.Action == OpenAction && isClosed(above):
-		event(OpenAction, fmt.Errorf("queue %s above it is %s", o.Parent.Name, above))
+		event(OpenAction, fmt.Errorf("parent queue %s is %s", o.Parent.Name, above))
 	case command != nil && command.Action == OpenAction:
 		if state != scheduling.QueueOpen {
 			event(OpenAction, nil)
@@ -131,12 +131,12 @@ func Decide(o Observed) Plan {
 			plan.ClosedByParent = "" // it was said already
 		}
 		event(CloseAction, nil)
-		shut("queue " + o.Parent.Name + " above it is " + string(above))
+		shut("parent queue " + o.Parent.Name + " is " + string(above))
 	case !isClosed(above) && byParent == "true":
 		if state != scheduling.QueueOpen {
 			event(OpenAction, nil)
 		}
-		open("the queue above it is open again")
+		open("the parent queue was reopened")
 	}
 	if command != nil {
 		plan.Commands = []*bus.Command{command} // one after the other
@@ -145,7 +145,7 @@ func Decide(o Observed) Plan {
 	case state == scheduling.QueueClosing && left == 0:
 		state = scheduling.QueueClosed
 	case state == scheduling.QueueClosing:
-		plan.Because = cmp.Or(plan.Because, fmt.Sprintf("PodGroups that are left: %d", left))
+		plan.Because = cmp.Or(plan.Because, fmt.Sprintf("remaining PodGroups: %d", left))
 	}
 	next := q.Status
 	next.State = state

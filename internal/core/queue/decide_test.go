@@ -87,14 +87,14 @@ func TestDecide(t *testing.T) {
 			Observed{Queue: newQueue(scheduling.QueueOpen), Parent: above("p", scheduling.QueueClosing)},
 			Plan{
 				ClosedByParent: "true", Status: status(scheduling.QueueClosed), Now: true,
-				Events: []Event{{"Normal", "CloseQueue", "Close queue succeed"}}, Because: "queue p above it is Closing",
+				Events: []Event{{"Normal", "CloseQueue", "Close queue succeed"}}, Because: "parent queue p is Closing",
 			},
 		},
 		"and opens with it": {
 			Observed{Queue: newQueue(scheduling.QueueClosed, closedByParent("true")), Parent: above("p", scheduling.QueueOpen)},
 			Plan{
 				ClosedByParent: "false", Status: status(scheduling.QueueOpen), Now: true,
-				Events: []Event{{"Normal", "OpenQueue", "Open queue succeed"}}, Because: "the queue above it is open again",
+				Events: []Event{{"Normal", "OpenQueue", "Open queue succeed"}}, Because: "the parent queue was reopened",
 			},
 		},
 		"one that somebody has closed stays closed": {
@@ -102,7 +102,7 @@ func TestDecide(t *testing.T) {
 		},
 		"it cannot be opened alone": {
 			Observed{Queue: newQueue(scheduling.QueueClosed, closedByParent("true")), Parent: above("p", scheduling.QueueClosed), Commands: []*bus.Command{open}},
-			Plan{Commands: []*bus.Command{open}, Events: []Event{{"Warning", "OpenQueue", "Open queue failed for queue p above it is Closed"}}},
+			Plan{Commands: []*bus.Command{open}, Events: []Event{{"Warning", "OpenQueue", "Open queue failed for parent queue p is Closed"}}},
 		},
 		"an unknown state is left to those who have set it": {
 			Observed{Queue: newQueue(scheduling.QueueUnknown)}, Plan{},

@@ -169,7 +169,7 @@ func (v *validator) hierarchy() {
 			continue
 		}
 		if strings.HasPrefix(path, other+"/") || strings.HasPrefix(other, path+"/") {
-			v.add("%s %s is not allowed to be in the sub path of %s of queue %s, or the other way round", scheduling.HierarchyKey, path, other, name)
+			v.add("%s %s is not allowed to be in the sub path of %s of queue %s, or vice versa", scheduling.HierarchyKey, path, other, name)
 		}
 	}
 }
@@ -188,11 +188,11 @@ func (v *validator) place(moved bool) {
 	}
 	above, ok := v.ancestors()
 	if !ok {
-		v.add("queue `%s` can not be below queue `%s`, which is not below root", v.queue.Name, name)
+		v.add("queue `%s` can not be a child of queue `%s`, which is not a descendant of root", v.queue.Name, name)
 		return
 	}
 	if depth := len(above) + v.height(v.queue.Name); depth > maxDepth {
-		v.add("queue `%s` can not be there: %d queues would be one below the other, and %d may be", v.queue.Name, depth, maxDepth)
+		v.add("queue `%s` would make the hierarchy %d levels deep; the limit is %d", v.queue.Name, depth, maxDepth)
 	}
 	if parent == nil {
 		return
@@ -209,7 +209,7 @@ func (v *validator) place(moved bool) {
 			continue
 		}
 		if limit := above[i].Spec.Capability[what]; have.Cmp(limit) > 0 {
-			v.add("queue `%s`: the capability of %s is %s, which is more than the %s of queue `%s` above it", v.queue.Name, what, have.String(), limit.String(), above[i].Name)
+			v.add("queue `%s`: the capability of %s is %s, which exceeds the %s of its ancestor `%s`", v.queue.Name, what, have.String(), limit.String(), above[i].Name)
 		}
 	}
 	v.sums(parent)
@@ -260,7 +260,7 @@ func (v *validator) sums(parent *scheduling.Queue) {
 				sum.Add(promise.of(q)[name])
 			}
 			if sum.Cmp(limit) > 0 {
-				v.add("the %s of %s of all queues below queue `%s` is %s, which is more than its own of %s", promise.name, name, parent.Name, sum.String(), limit.String())
+				v.add("the %s of %s of all children of queue `%s` is %s, which exceeds its own of %s", promise.name, name, parent.Name, sum.String(), limit.String())
 			}
 		}
 	}

@@ -14,7 +14,7 @@ import (
 func (s *Schedule) Describe() string {
 	switch {
 	case s.every > 0:
-		return fmt.Sprintf("every %s, counted from the run before", shortDuration(s.every))
+		return fmt.Sprintf("every %s, counted from the previous run", shortDuration(s.every))
 	case !s.possible() || s.neverComes():
 		return "never"
 	}

@@ -53,7 +53,7 @@ func (s *Schedule) Lint(from, until time.Time) []Warning {
 		l.steps(fields)
 	}
 	if !s.possible() || s.neverComes() {
-		l.warn(TrapNever, "No day of the calendar fits: this never runs, and is reported as an invalid schedule.")
+		l.warn(TrapNever, "No date matches, so this never runs and is reported as an invalid schedule.")
 		return l.found
 	}
 	if len(fields) == 5 {
@@ -72,13 +72,13 @@ func (l *lint) warn(t Trap, format string, args ...any) {
 }
 
 func (l *lint) every(s *Schedule) {
-	l.warn(TrapElapsed, "Counted from the run before, or from the creation, and not by the clock: the runs keep no time of day.")
+	l.warn(TrapElapsed, "The interval counts from the previous run, or from the CronJob's creation, so runs have no fixed time of day.")
 	if s.every < time.Minute {
-		l.warn(TrapSubMinute, "Jobs are named by the minute they are due in, so at most one a minute starts.")
+		l.warn(TrapSubMinute, "Jobs are named after their scheduled minute, so at most one starts per minute.")
 	}
 	if text := strings.TrimPrefix(s.expr, everyPrefix); text != "" {
 		if asked, err := time.ParseDuration(text); err == nil && asked != s.every {
-			l.warn(TrapIgnored, "%s is taken as %s: whole seconds, and one at least.", text, shortDuration(s.every))
+			l.warn(TrapIgnored, "%s is treated as %s: intervals are whole seconds, and at least one.", text, shortDuration(s.every))
 		}
 	}
 }
@@ -114,11 +114,11 @@ func (l *lint) steps(fields []string) {
 			rest := b.max - last + 1 + it.first - b.min
 			switch {
 			case last == it.first && it.step >= size:
-				l.warn(TrapUnevenStep, "In the field %s, %q steps beyond the end: it means just %d.", fieldNames[i], text, it.first)
+				l.warn(TrapUnevenStep, "In the field %s, the step of %q exceeds the range, so it matches only %d.", fieldNames[i], text, it.first)
 			case i == 2:
 				l.warn(TrapUnevenStep, "In the field %s, %q starts again on day %d of every month: intervals differ with the length of the month.", fieldNames[i], text, it.first)
 			case rest != it.step:
-				l.warn(TrapUnevenStep, "In the field %s, %q starts again at %d: from %d to %d it is %d, not %d.", fieldNames[i], text, it.first, last, it.first, rest, it.step)
+				l.warn(TrapUnevenStep, "In the field %s, %q starts again at %d: the interval from %d to %d is %d, not %d.", fieldNames[i], text, it.first, last, it.first, rest, it.step)
 			}
 		}
 	}
@@ -128,14 +128,14 @@ func (l *lint) dayOrDay(s *Schedule, fields []string) {
 	if s.needsBothDays() {
 		return
 	}
-	text := "Both day fields are restricted, and a day that fits either of them is due: " + strings.TrimSpace(s.daysInWords()) + "."
+	text := "Both day fields are restricted, so a day that matches either one runs: " + strings.TrimSpace(s.daysInWords()) + "."
 	if s.everyDay() {
-		text = "Both day fields are restricted, a day that fits either of them is due, and together that is every day."
+		text = "Both day fields are restricted, so a day that matches either one runs. Together they match every day."
 	}
 	if strings.Contains(fields[2], "*/") || strings.Contains(fields[4], "*/") {
 		text += " A star with a step above 1 counts as a restriction."
 	}
-	l.warn(TrapDayOrDay, "%s For days that fit both, test for one of them in the Job itself.", text)
+	l.warn(TrapDayOrDay, "%s To require both, check one of them in the Job itself.", text)
 }
 
 func (l *lint) shortMonths(s *Schedule) {
@@ -151,7 +151,7 @@ func (l *lint) shortMonths(s *Schedule) {
 		if days := daysIn(2024, time.Month(m)); days < first {
 			without = append(without, time.Month(m).String())
 		} else if m == 2 {
-			without = append(without, "February of ordinary years")
+			without = append(without, "February of non-leap years")
 		}
 	}
 	if len(without) > 0 {
@@ -163,13 +163,13 @@ func (l *lint) herd(s *Schedule) {
 	if s.minute != 1 {
 		return
 	}
-	when := "every full hour"
+	when := "the start of every hour"
 	if s.hour == 1 {
 		when = "midnight"
 	} else if !s.everyHour() {
-		when = "a full hour"
+		when = "the start of an hour"
 	}
-	l.warn(TrapHerd, "Due at %s, when most schedules of the world are. Another minute, or the annotation drover.dev/spread, keeps this out of the crowd.", when)
+	l.warn(TrapHerd, "Runs at %s, when most schedules fire. Use another minute or the annotation drover.dev/spread to avoid the load peak.", when)
 }
 
 // clocks goes through the DST changes.
@@ -221,9 +221,9 @@ func (l *lint) change(s *Schedule, st stretch, zone *time.Location) {
 			}
 		}
 		if twice > n {
-			l.warn(TrapRepeat, "%s: %s comes twice, and runs twice.", on, times)
+			l.warn(TrapRepeat, "%s: %s occurs twice, and runs twice.", on, times)
 		} else {
-			l.warn(TrapRepeat, "%s: %s comes twice, and runs once.", on, times)
+			l.warn(TrapRepeat, "%s: %s occurs twice, and runs once.", on, times)
 		}
 	}
 	if s.dst != Upstream {
@@ -232,12 +232,12 @@ func (l *lint) change(s *Schedule, st stretch, zone *time.Location) {
 	for _, t := range shown {
 		isRepeat := t.Unix() >= st.from && st.local(t.Unix()) < before
 		if !isRepeat && !slices.ContainsFunc(due, t.Equal) {
-			l.warn(TrapLost, "%s: upstream's search skips over %s.", on, t.In(zone).Format("2006-01-02 15:04"))
+			l.warn(TrapLost, "%s: upstream's cron algorithm skips %s.", on, t.In(zone).Format("2006-01-02 15:04"))
 		}
 	}
 	for _, t := range due {
 		if !slices.ContainsFunc(shown, t.Equal) {
-			l.warn(TrapAstray, "%s: upstream's search goes astray and runs at %s.", on, t.In(zone).Format("2006-01-02 15:04"))
+			l.warn(TrapAstray, "%s: upstream's cron algorithm runs at the wrong time, %s.", on, t.In(zone).Format("2006-01-02 15:04"))
 		}
 	}
 }

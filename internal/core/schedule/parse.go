@@ -15,7 +15,7 @@ import (
 type Zones func(name string) (*time.Location, error)
 
 // ErrNoZones says that an expression names a time zone where none can be looked up.
-var ErrNoZones = errors.New("schedule: no time zones are known here")
+var ErrNoZones = errors.New("schedule: no time zones are available")
 
 // Parse reads an expression of five fields or a descriptor, with an optional prefix TZ=<zone> or CRON_TZ=<zone>, which zones
 // looks up; with nil zones such a prefix is an error that wraps ErrNoZones. The result is read in the zone of the instants given

@@ -22,9 +22,9 @@ func Annotations(annotations map[string]string, owner string, known []string) (p
 		for _, k := range known {
 			words = append(words, strings.TrimPrefix(k, prefix))
 		}
-		problem := fmt.Sprintf("annotation %s is ignored: %s know none of that name", key, owner)
+		problem := fmt.Sprintf("annotation %s is ignored: %s have no such annotation", key, owner)
 		if near := Near(strings.TrimPrefix(key, prefix), words); len(near) > 0 {
-			problem += "; " + prefix + near[0] + " may be meant"
+			problem += "; did you mean " + prefix + near[0] + "?"
 		}
 		problems = append(problems, problem)
 	}

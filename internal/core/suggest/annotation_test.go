@@ -12,8 +12,8 @@ func TestAMistypedAnnotationIsToldOf(t *testing.T) {
 		"drover.dev/backof": "base=1s", "drover.dev/colour": "red", "drover.dev/start-timeout": "5m", "example.com/backof": "x",
 	}, "Jobs", []string{"drover.dev/backoff", "drover.dev/start-timeout"})
 	want := []string{
-		"annotation drover.dev/backof is ignored: Jobs know none of that name; drover.dev/backoff may be meant",
-		"annotation drover.dev/colour is ignored: Jobs know none of that name",
+		"annotation drover.dev/backof is ignored: Jobs have no such annotation; did you mean drover.dev/backoff?",
+		"annotation drover.dev/colour is ignored: Jobs have no such annotation",
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("%q\nwant %q", got, want)

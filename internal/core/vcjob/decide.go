@@ -90,7 +90,7 @@ func (t *turn) obeyCommand(handle handler) bool {
 		case !aims(c, t.job):
 			t.because("Command %s is for another Job of this name", c.Name)
 		case len(t.plan.Commands) == 0 && handle(t, order{cmp.Or(batch.Action(c.Action), batch.SyncJobAction), cause{
-			reason: ReasonCommandIssued, message: "Command " + c.Name + " asks for " + c.Action, task: -1,
+			reason: ReasonCommandIssued, message: "Command " + c.Name + " requested " + c.Action, task: -1,
 		}, c.Annotations[FreeKey] == "true"}):
 			return true
 		case len(t.plan.Commands) > 0:

@@ -147,7 +147,7 @@ func (t *turn) keepGranted() {
 func (t *turn) placeTogether() {
 	yes, obstacle := t.together()
 	if obstacle != "" && len(t.plan.Create) > 0 {
-		t.event(corev1.EventTypeWarning, ReasonNotTogether, "The pods are placed one by one: %s, and kube-scheduler places only pods of one scheduler and one priority together", obstacle)
+		t.event(corev1.EventTypeWarning, ReasonNotTogether, "The pods are scheduled individually: %s, and kube-scheduler requires one scheduler and one priority for a gang", obstacle)
 	}
 	if !yes {
 		return

@@ -154,7 +154,7 @@ func TestAJobSaysWhatItsPodGroupWaitsFor(t *testing.T) {
 		want string
 	}{
 		"for its queue":                   {newScene(batch.Pending, task("a", 1)).with(pending).with(unschedulable), "PodGroupPending: no room"},
-		"for its queue to be opened":      {newScene(batch.Pending, task("a", 1)).with(pending).with(unschedulable).with(closed), `QueueClosed: queue "default" is closed; no pod is made until it is opened`},
+		"for its queue to be opened":      {newScene(batch.Pending, task("a", 1)).with(pending).with(unschedulable).with(closed), `QueueClosed: queue "default" is closed; no pod is created until it is opened`},
 		"for places":                      {newScene(batch.Pending, task("a", 1)).with(inqueue).with(unschedulable).pod("a", 0, corev1.PodPending), "Unschedulable: no room"},
 		"nothing, in a queue that closes": {newScene(batch.Running, task("a", 1)).with(closed).pod("a", 0, corev1.PodRunning), ": "},
 	} {

@@ -53,7 +53,7 @@ func (b *Builder) Pod(c Creation) (*corev1.Pod, error) {
 	b.describe(p, task, c)
 	for _, each := range b.plugins {
 		if err := each.Edit(plugin.Pod{Pod: p, Task: c.Task, Index: c.Index}); err != nil {
-			return nil, fmt.Errorf("letting plugin %s change pod %q: %w", each.Name, c.Name, err)
+			return nil, fmt.Errorf("applying plugin %s to pod %q: %w", each.Name, c.Name, err)
 		}
 	}
 	return p, nil

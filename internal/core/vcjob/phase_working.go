@@ -95,14 +95,14 @@ func (t *turn) verdict() verdict {
 	case s.Succeeded+s.Failed == all:
 		v := t.finalVerdict()
 		if d := t.stillToCome(v); d != nil {
-			t.because("all pods have ended, and %s follows at %s", d.Action, d.Due.UTC().Format(time.RFC3339))
+			t.because("all pods have finished, and %s follows at %s", d.Action, d.Due.UTC().Format(time.RFC3339))
 			return verdict{}
 		}
 		return v
 	case t.isPreempted():
 		return verdict{batch.Pending, gang.ReasonPreempted, "the PodGroup was preempted"}
 	case s.Pending > all-t.spec.MinAvailable:
-		return verdict{batch.Pending, "", fmt.Sprintf("too many pods wait: %d of %d, needed %d", s.Pending, all, t.spec.MinAvailable)}
+		return verdict{batch.Pending, "", fmt.Sprintf("too many pods are pending: %d of %d, needed %d", s.Pending, all, t.spec.MinAvailable)}
 	}
 	return verdict{}
 }
@@ -133,7 +133,7 @@ func (t *turn) finalVerdict() verdict {
 	case needed != nil && s.Succeeded < *needed:
 		return verdict{batch.Failed, "MinSuccess", fmt.Sprintf("too few pods have succeeded: %d, needed %d", s.Succeeded, *needed)}
 	case s.Succeeded >= t.spec.MinAvailable:
-		return verdict{batch.Completed, "AllPodsEnded", fmt.Sprintf("all pods have ended: %d succeeded, %d failed, needed %d", s.Succeeded, s.Failed, t.spec.MinAvailable)}
+		return verdict{batch.Completed, "AllPodsEnded", fmt.Sprintf("all pods have finished: %d succeeded, %d failed, needed %d", s.Succeeded, s.Failed, t.spec.MinAvailable)}
 	}
 	return verdict{batch.Failed, "MinAvailable", fmt.Sprintf("too few pods have succeeded: %d, needed %d", s.Succeeded, t.spec.MinAvailable)}
 }
@@ -312,8 +312,8 @@ func restarting(t *turn, o order) bool {
 	s, all := t.status, total(t.spec)
 	switch {
 	case s.RetryCount >= t.maxRetry():
-		t.event(corev1.EventTypeWarning, ReasonExecuteAction, "Job failed: %d of %d retries are used up", s.RetryCount, t.maxRetry())
-		t.to(batch.Failed, "MaxRetry", "the retries are used up: %s", s.State.Message)
+		t.event(corev1.EventTypeWarning, ReasonExecuteAction, "Job failed: %d of %d retries are exhausted", s.RetryCount, t.maxRetry())
+		t.to(batch.Failed, "MaxRetry", "retries are exhausted: %s", s.State.Message)
 	case all-s.Terminating >= t.spec.MinAvailable && t.plan.DropGroup == nil:
 		t.to(batch.Pending, "", "")
 		if plugins, err := t.plugins(); err == nil {

@@ -47,11 +47,11 @@ func (t *turn) applyPolicies(handle handler) bool {
 			if left := due.Sub(t.o.Now); left > 0 {
 				t.wake(left)
 				t.plan.Delayed = append(t.plan.Delayed, Delayed{Event: h.event, Action: p.Action, About: h.about(t), Delay: p.Timeout.Duration, Due: due})
-				t.because("%s: %s waits until %s", h.describe(t), p.Action, due.UTC().Format(time.RFC3339))
+				t.because("%s: %s is delayed until %s", h.describe(t), p.Action, due.UTC().Format(time.RFC3339))
 				continue
 			}
 		}
-		o := order{action: cmp.Or(p.Action, batch.SyncJobAction), cause: cause{reason: string(h.event), message: fmt.Sprintf("%s: %s says %s", h.describe(t), path, p.Action), task: h.task, pod: h.pod}}
+		o := order{action: cmp.Or(p.Action, batch.SyncJobAction), cause: cause{reason: string(h.event), message: fmt.Sprintf("%s: %s triggers %s", h.describe(t), path, p.Action), task: h.task, pod: h.pod}}
 		if h.pod != nil {
 			o.cause.part = h.pod.pod.Labels[batch.PartitionKey]
 		} else if h.task >= 0 && h.event == batch.PodEvictedEvent {
@@ -64,7 +64,7 @@ func (t *turn) applyPolicies(handle handler) bool {
 			t.plan.ActedOnGroup = h.event == batch.UnknownEvent
 			return true
 		}
-		t.because("%s: %s has nothing to do", h.describe(t), p.Action)
+		t.because("%s: %s has no effect", h.describe(t), p.Action)
 	}
 	return len(t.plan.Delete) > 0
 }
@@ -286,7 +286,7 @@ func (h *happening) describe(t *turn) string {
 		}
 		return fmt.Sprintf("pod %s was deleted", h.name)
 	case batch.PodPendingEvent:
-		return fmt.Sprintf("pod %s waits since %s", h.name, h.since.UTC().Format(time.RFC3339))
+		return fmt.Sprintf("pod %s has been pending since %s", h.name, h.since.UTC().Format(time.RFC3339))
 	case batch.TaskCompletedEvent:
 		return fmt.Sprintf("all pods of task %s have succeeded", t.spec.Tasks[h.task].Name)
 	case batch.TaskFailedEvent:

@@ -90,7 +90,7 @@ func (t *turn) reconcileGroup() bool {
 	}
 	switch c := newestCondition(g); {
 	case t.o.QueueClosed:
-		t.waitsForGroup("QueueClosed", fmt.Sprintf("queue %q is closed; no pod is made until it is opened", t.spec.Queue))
+		t.waitsForGroup("QueueClosed", fmt.Sprintf("queue %q is closed; no pod is created until it is opened", t.spec.Queue))
 	case c != nil && c.Type != scheduling.GroupScheduled:
 		t.tellOfGroup(c)
 		reason := ReasonPodGroupPending

@@ -275,7 +275,7 @@ var waitingReasons = []string{
 // waits says what a phase waits for.
 func (t *turn) waits(reason, format string, args ...any) {
 	t.status.State.Reason, t.status.State.Message = reason, fmt.Sprintf(format, args...)
-	t.because("waits: %s", t.status.State.Message)
+	t.because("waiting: %s", t.status.State.Message)
 }
 
 // clearWait takes back what an earlier decision has said to be waited for.

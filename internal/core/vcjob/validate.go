@@ -70,7 +70,7 @@ func Validate(j *batch.Job, s Surroundings) []string {
 	}
 	v.problems = append(v.problems, plugin.Problems(j)...)
 	if _, ok := spec.Plugins["svc"]; ok && strings.Contains(j.Name, ".") {
-		v.add("metadata.name: %q has a dot, and with the plugin svc it is also the name of a Service, which cannot have one", j.Name)
+		v.add("metadata.name: %q must not contain a dot, because the svc plugin uses it as a Service name", j.Name)
 	}
 	v.volumes(spec.Volumes)
 	v.queue(spec.Queue, s)
@@ -87,7 +87,7 @@ func (v *validator) add(format string, args ...any) {
 // size refuses Jobs that no cluster can hold.
 func (v *validator) size(spec *batch.JobSpec) {
 	if n := total(spec); n > MaxPods {
-		v.add("spec.tasks: %d pods are more than the %d that a job may have", n, MaxPods)
+		v.add("spec.tasks: %d pods exceed the limit of %d per job", n, MaxPods)
 	}
 }
 
@@ -210,7 +210,7 @@ func (v *validator) volumes(volumes []batch.VolumeSpec) {
 			v.add("spec.volumes[%d].volumeClaim.accessModes: Required value: at least one, such as ReadWriteOnce", i)
 			return
 		case volume.VolumeClaim != nil && volume.VolumeClaim.Resources.Requests.Storage().Sign() <= 0:
-			v.add("spec.volumes[%d].volumeClaim.resources.requests.storage: Required value: how much the claim asks for, such as 1Gi", i)
+			v.add("spec.volumes[%d].volumeClaim.resources.requests.storage: Required value: the size of the claim, such as 1Gi", i)
 			return
 		case volume.VolumeClaimName != "":
 			if problems := validation.IsDNS1123Subdomain(volume.VolumeClaimName); len(problems) > 0 {
@@ -265,7 +265,7 @@ func cycle(tasks []batch.TaskSpec) string {
 		defer func() { path = path[:len(path)-1] }()
 		switch {
 		case t == nil:
-			return strings.Join(path, " needs ") + ", which is not there"
+			return strings.Join(path, " needs ") + ", which does not exist"
 		case state[name] == open:
 			return strings.Join(path[slices.Index(path, name):], " needs ")
 		case state[name] == fine || t.DependsOn == nil:
@@ -322,7 +322,7 @@ func (v *validator) update(next, old *batch.Job) {
 	if spec.MinAvailable > total(spec) {
 		hint := ""
 		if spec.MinAvailable == old.Spec.MinAvailable {
-			hint = fmt.Sprintf(": it stays %d, as when the Job was created, unless the manifest says spec.minAvailable; %d is the most now", spec.MinAvailable, total(spec))
+			hint = fmt.Sprintf(": it keeps its value of %d unless the manifest sets spec.minAvailable, which must now be at most %d", spec.MinAvailable, total(spec))
 		}
 		v.add("job 'minAvailable' must not be greater than total replicas%s", hint)
 	}
@@ -336,7 +336,7 @@ func (v *validator) update(next, old *batch.Job) {
 	for i := range min(len(old.Spec.Volumes), len(spec.Volumes)) {
 		// Volcano gives claims names that do not follow from the Job: without this one, its next pods would get an empty claim.
 		if name := old.Spec.Volumes[i].VolumeClaimName; name != "" && name != claimName(old, i) && spec.Volumes[i].VolumeClaimName == "" {
-			v.add("spec.volumes[%d].volumeClaimName: must stay %s, which holds what the Job has stored: say so in the manifest", i, name)
+			v.add("spec.volumes[%d].volumeClaimName: must remain %s, the claim that holds the Job's data: set it in the manifest", i, name)
 		}
 	}
 	before, after := complete(&old.Spec, &old.Spec), complete(spec, &old.Spec)

@@ -225,15 +225,15 @@ func TestValidateRefuses(t *testing.T) {
 		"minAvailable that is not whole partitions":    {newJob(task("a", 8, atLeast(5), partitions(batch.PartitionPolicySpec{TotalPartitions: 2, PartitionSize: 4, MinPartitions: 1}))), nil, []string{"'MinAvailable' is not equal to MinPartitions*PartitionSize"}},
 		"a name of the Job that is no name":            {newJob(task("a", 1), func(j *batch.Job) { j.Name = "-" }), nil, []string{"create pod with name --a-0 validate failed", "create job with name - validate failed"}},
 		"partitions whose product does not fit":        {newJob(task("a", 0, partitions(batch.PartitionPolicySpec{TotalPartitions: 1 << 16, PartitionSize: 1 << 16}))), nil, []string{"'Replicas' are not equal to TotalPartitions*PartitionSize"}},
-		"more pods than a cluster can hold":            {newJob(task("a", 1_000_001)), nil, []string{"spec.tasks: 1000001 pods are more than the 1000000 that a job may have"}},
-		"pods whose sum does not fit":                  {newJob(task("a", math.MaxInt32, atLeast(0)), task("b", math.MaxInt32, atLeast(0)), task("c", 3, atLeast(1))), nil, []string{"spec.tasks: 2147483647 pods are more than"}},
+		"more pods than a cluster can hold":            {newJob(task("a", 1_000_001)), nil, []string{"spec.tasks: 1000001 pods exceed the limit of 1000000 per job"}},
+		"pods whose sum does not fit":                  {newJob(task("a", math.MaxInt32, atLeast(0)), task("b", math.MaxInt32, atLeast(0)), task("c", 3, atLeast(1))), nil, []string{"spec.tasks: 2147483647 pods exceed the limit"}},
 		"minAvailable beyond all replicas":             {newJob(task("a", 2), task("b", 2), spec(func(s *batch.JobSpec) { s.MinAvailable = 5 })), nil, []string{"job 'minAvailable' should not be greater than total replicas in tasks"}},
 		"ray without its head":                         {newJob(task("worker", 1), plugins("ray")), nil, []string{"plugin ray: The specified ray head task was not found: head"}},
 		"ray whose Service would have too long a name": {newJob(task("head", 1), plugins("ray"), func(j *batch.Job) { j.Name = strings.Repeat("j", 55) }), nil, []string{"plugin ray: the Service"}},
 		"ray whose head is named by an argument":       {newJob(task("boss", 1), spec(func(s *batch.JobSpec) { s.Plugins = map[string][]string{"ray": {"--head=boss"}} })), nil, nil},
 		"ports that no container can have": {newJob(task("master", 1), spec(func(s *batch.JobSpec) {
 			s.Plugins = map[string][]string{"mpi": {"--port=0"}, "pytorch": {"--port", "65536"}, "ssh": {"--ssh-port=0"}}
-		})), nil, []string{"plugin mpi: --port: 0 is not a port, which is 1 to 65535", "plugin pytorch: --port: 65536 is not a port, which is 1 to 65535"}},
+		})), nil, []string{"plugin mpi: --port: 0 is not a valid port: use 1 to 65535", "plugin pytorch: --port: 65536 is not a valid port: use 1 to 65535"}},
 		"arguments that are unknown, or no numbers": {newJob(task("master", 1), spec(func(s *batch.JobSpec) {
 			s.Plugins = map[string][]string{"ssh": {"--no-root"}, "mpi": {"--port=x", "--port=0"}}
 		})), nil, nil},
@@ -244,7 +244,7 @@ func TestValidateRefuses(t *testing.T) {
 		"a volume of two claims":                      {newJob(task("a", 1), mount(batch.VolumeSpec{MountPath: "/d", VolumeClaimName: "c", VolumeClaim: &corev1.PersistentVolumeClaimSpec{}})), nil, []string{"conflict: If you want to use an existing PVC, "}},
 		"a claim that asks for nothing":               {newJob(task("a", 1), mount(batch.VolumeSpec{MountPath: "/d", VolumeClaim: &corev1.PersistentVolumeClaimSpec{}})), nil, []string{"spec.volumes[0].volumeClaim.accessModes: Required value"}},
 		"a claim of no size":                          {newJob(task("a", 1), mount(batch.VolumeSpec{MountPath: "/d", VolumeClaim: &corev1.PersistentVolumeClaimSpec{AccessModes: []corev1.PersistentVolumeAccessMode{"ReadWriteOnce"}}})), nil, []string{"spec.volumes[0].volumeClaim.resources.requests.storage: Required value"}},
-		"a name that no Service can have":             {newJob(task("a", 1), plugins("svc"), func(j *batch.Job) { j.Name = "a.b" }), nil, []string{"metadata.name: \"a.b\" has a dot"}},
+		"a name that no Service can have":             {newJob(task("a", 1), plugins("svc"), func(j *batch.Job) { j.Name = "a.b" }), nil, []string{"metadata.name: \"a.b\" must not contain a dot"}},
 		"a bad name of a claim":                       {newJob(task("a", 1), mount(batch.VolumeSpec{MountPath: "/d", VolumeClaimName: "C_"})), nil, []string{"invalid VolumeClaimName C_"}},
 		"a queue that is not there":                   {newJob(task("a", 1), spec(func(s *batch.JobSpec) { s.Queue = "q" })), func(s *Surroundings) { s.Queue = nil }, []string{"unable to find job queue: "}},
 		"a queue that is closing":                     {newJob(task("a", 1), spec(func(s *batch.JobSpec) { s.Queue = "q" })), func(s *Surroundings) { s.Queue.Status.State = "Closing" }, []string{"can only submit job to queue with state `Open`, queue `q` status is `Closing`"}},
@@ -252,7 +252,7 @@ func TestValidateRefuses(t *testing.T) {
 		"the root queue":                              {newJob(task("a", 1), spec(func(s *batch.JobSpec) { s.Queue = "root" })), nil, []string{"can not submit job to root queue"}},
 		"a queue with queues below it":                {newJob(task("a", 1), spec(func(s *batch.JobSpec) { s.Queue = "q" })), func(s *Surroundings) { s.Children = 2 }, []string{"can only submit job to leaf queue, queue `q` has 2 child queues"}},
 		"tasks that wait for each other":              {newJob(task("a", 1, after("b")), task("b", 1, after("a"))), nil, []string{"job has dependencies between tasks, but doesn't form a directed acyclic graph(DAG): a needs b needs a"}},
-		"a task that waits for one that is not there": {newJob(task("a", 1, after("x"))), nil, []string{"doesn't form a directed acyclic graph(DAG): a needs x, which is not there"}},
+		"a task that waits for one that is not there": {newJob(task("a", 1, after("x"))), nil, []string{"doesn't form a directed acyclic graph(DAG): a needs x, which does not exist"}},
 		"tasks that wait for others in order":         {newJob(task("c", 1, after("a", "b")), task("b", 1, after("a")), task("a", 1)), nil, nil},
 		"negative numbers of the Job": {newJob(task("a", 1), spec(func(s *batch.JobSpec) {
 			s.MinAvailable, s.MaxRetry, s.TTLSecondsAfterFinished = -1, -1, ptr.To[int32](-1)
@@ -386,7 +386,7 @@ func TestValidateUpdate(t *testing.T) {
 	t.Run("a manifest without the name that Volcano has given to a claim", func(t *testing.T) {
 		next, before := old(), old()
 		before.Spec.Volumes[0].VolumeClaimName = "j-volume-k2x9"
-		wantFragments(t, []string{"spec.volumes[0].volumeClaimName: must stay j-volume-k2x9"}, ValidateUpdate(next, before))
+		wantFragments(t, []string{"spec.volumes[0].volumeClaimName: must remain j-volume-k2x9"}, ValidateUpdate(next, before))
 		before.Spec.Volumes[0].VolumeClaimName = claimName(before, 0)
 		wantFragments(t, nil, ValidateUpdate(next, before))
 	})

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package downward reads the values of a pod that the pod itself may see, as environment variables or files.
+// Package downward resolves the downward API fields that a pod exposes as environment variables or files.
 //
 // It is pure. Start reading at Values.
 package downward

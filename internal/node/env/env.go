@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package env builds the environment of a container from everything that a pod can say about it.
+// Package env builds a container's environment variables from its pod spec.
 //
 // It reads ConfigMaps and Secrets through Source and knows no client. Start reading at Build.
 package env

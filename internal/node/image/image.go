@@ -134,7 +134,7 @@ func (t Table) Validate() error {
 		}
 		for _, pattern := range image.Names {
 			if _, err := path.Match(pattern, ""); err != nil || pattern == "" {
-				errs = append(errs, fmt.Errorf("images[%d]: %q is no pattern", i, pattern))
+				errs = append(errs, fmt.Errorf("images[%d]: %q is not a valid pattern", i, pattern))
 			}
 		}
 		if image.Root != "" && !filepath.IsAbs(image.Root) {

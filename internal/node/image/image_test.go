@@ -71,7 +71,7 @@ func TestCommand(t *testing.T) {
 
 func TestValidateNamesEveryProblem(t *testing.T) {
 	err := Table{{Root: "x"}, {Names: []string{"["}, Env: []string{"A"}}}.Validate()
-	want := "images[0]: names are missing\nimages[0]: root \"x\" is not absolute\nimages[1]: \"[\" is no pattern\nimages[1]: env \"A\" is not NAME=value"
+	want := "images[0]: names are missing\nimages[0]: root \"x\" is not absolute\nimages[1]: \"[\" is not a valid pattern\nimages[1]: env \"A\" is not NAME=value"
 	if err == nil || err.Error() != want {
 		t.Errorf("Validate() = %v, want:\n%s", err, want)
 	}

@@ -101,7 +101,7 @@ func (s *server) pods(w http.ResponseWriter, r *http.Request) {
 	}
 	w.Header().Set("Content-Type", "application/json")
 	if err := json.NewEncoder(w).Encode(list); err != nil && r.Context().Err() == nil {
-		s.log.Debug("Failed to answer a request for pods", "err", err)
+		s.log.Debug("Failed to write the pod list response", "err", err)
 	}
 }
 
@@ -158,7 +158,7 @@ func logOptions(query url.Values) (*corev1.PodLogOptions, error) {
 		}
 		n, err := strconv.ParseInt(text, 10, 64)
 		if err != nil || n < least {
-			errs = append(errs, fmt.Errorf("%s: %q is no number of at least %d", name, text, least))
+			errs = append(errs, fmt.Errorf("%s: %q must be a number of at least %d", name, text, least))
 			return nil
 		}
 		return &n
@@ -182,7 +182,7 @@ func logOptions(query url.Values) (*corev1.PodLogOptions, error) {
 	case corev1.LogStreamAll, corev1.LogStreamStdout, corev1.LogStreamStderr:
 		o.Stream = &stream
 	default:
-		errs = append(errs, fmt.Errorf("stream: %q is none", stream))
+		errs = append(errs, fmt.Errorf("stream: unknown value %q", stream))
 	}
 	return o, errors.Join(errs...)
 }

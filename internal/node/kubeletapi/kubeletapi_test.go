@@ -131,7 +131,7 @@ func TestRequests(t *testing.T) {
 			`{"follow":true,"previous":true,"sinceSeconds":4,"timestamps":true,"tailLines":3,"limitBytes":9,"stream":"Stdout"}` + "\n",
 		},
 		"since a time":        {"/containerLogs/ns/p/c?sinceTime=2026-01-02T03:04:05Z&stream=Stderr", 200, "stderr\n"},
-		"bad options":         {"/containerLogs/ns/p/c?tailLines=x&follow=maybe", 400, "follow: \"maybe\" is neither true nor false\ntailLines: \"x\" is no number of at least 0\n"},
+		"bad options":         {"/containerLogs/ns/p/c?tailLines=x&follow=maybe", 400, "follow: \"maybe\" is neither true nor false\ntailLines: \"x\" must be a number of at least 0\n"},
 		"no such container":   {"/containerLogs/ns/p/none", 400, "container \"none\" in pod \"p\" is not available\n"},
 		"no such pod":         {"/containerLogs/ns/q/c", 404, "pod \"q\" does not exist\n"},
 		"another pod's UID":   {"/exec/ns/p/x/c?command=ls&output=1", 404, "pod \"p\" does not exist\n"},

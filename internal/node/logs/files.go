@@ -2,8 +2,9 @@
 
 // Package logs finds and reads the log files of containers.
 //
-// A file holds one record a line, "<RFC3339Nano time> <stdout|stderr> <F|P> <text>", as the container runtime interface has
-// it; P marks a part of a line that goes on in the next record. The runtime writes and rotates them; this package reads and trims them.
+// Files use the CRI log format, one record per line: "<RFC3339Nano time> <stdout|stderr> <F|P> <text>". P marks a
+// partial line that continues in the next record. The runtime writes and rotates the files; this package reads and
+// trims them.
 //
 // Start reading at Read.
 package logs

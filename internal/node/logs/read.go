@@ -77,7 +77,7 @@ const (
 )
 
 // rotatedAway stands in the output where a part of the log was gone before it was read.
-const rotatedAway = "[drover: more was written here than is kept; a part is missing]\n"
+const rotatedAway = "[drover: some output is missing here because the log exceeded its size limit]\n"
 
 // Reader is a log that is being read. It is for one goroutine.
 type Reader struct {

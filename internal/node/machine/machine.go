@@ -127,7 +127,7 @@ func meminfo(data []byte, key string) (int64, error) {
 			return n << 10, nil
 		}
 	}
-	return 0, fmt.Errorf("the kernel does not tell %s", key)
+	return 0, fmt.Errorf("the kernel does not report %s", key)
 }
 
 // processes returns how many processes and threads exist, from "0.00 0.01 0.05 2/371 12345".

@@ -49,7 +49,7 @@ func Decide(f Facts) Plan {
 	d := decision{Facts: f, spec: &f.Pod.Spec, epoch: epoch(f.Containers)}
 	switch {
 	case f.Stop != nil:
-		d.finish("the pod is to stop")
+		d.finish("the pod is stopping")
 	case IsTerminal(f.Pod.Status.Phase):
 		d.finish("the pod has phase " + string(f.Pod.Status.Phase))
 	case d.restartAll():
@@ -173,7 +173,7 @@ func (d *decision) initialize() bool {
 		a := d.active(c.Name)
 		switch {
 		case a == nil:
-			d.start(c, "its turn has come")
+			d.start(c, "it is next in order")
 			return false
 		case a.running():
 			return false
@@ -306,12 +306,12 @@ func (d *decision) restart(c *corev1.Container, a *Attempt) {
 			Retry:   due,
 		}
 		d.wake(due)
-		d.because("%s waits %s after its end", c.Name, delay)
+		d.because("%s backs off for %s after exiting", c.Name, delay)
 		return
 	}
-	why := "its restart policy says so"
+	why := "its restart policy requires it"
 	if a.Restart {
-		why = "it was ended for that"
+		why = "it was stopped for a restart"
 	}
 	d.start(c, why)
 }

@@ -34,7 +34,7 @@ func (s *Spec) Validate() error {
 	for _, list := range [][]string{s.Args, s.Env, {s.Dir, s.Hostname, s.Domainname, s.Root, s.LogPath}} {
 		for _, text := range list {
 			if strings.ContainsRune(text, 0) {
-				bad("text with a zero byte: %q", text)
+				bad("value contains a NUL byte: %q", text)
 			}
 		}
 	}

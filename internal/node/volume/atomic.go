@@ -157,7 +157,7 @@ func same(dir string, files map[string]file) bool {
 		}
 		f, ok := files[path]
 		if !ok {
-			return errors.New("one file too many")
+			return errors.New("unexpected file")
 		}
 		info, err := d.Info()
 		if err != nil {
@@ -169,7 +169,7 @@ func same(dir string, files map[string]file) bool {
 		}
 		// fsGroup may have added group bits to the mode.
 		if !bytes.Equal(data, f.data) || info.Mode().Perm()&0o707 != fs.FileMode(f.mode)&0o707 {
-			return errors.New("it differs")
+			return errors.New("the content differs")
 		}
 		n++
 		return nil

@@ -132,7 +132,7 @@ func safeSubPath(volume, sub string) (string, error) {
 	if !within(volume, path) {
 		hint := ""
 		if filepath.IsAbs(link) {
-			hint = " (an absolute link begins at the root of the machine, not where a container has the volume)"
+			hint = " (absolute links are resolved against the host's root, not the container's)"
 		}
 		return "", fmt.Errorf("SubPath `%s` leads out of the volume through a symbolic link to %s%s", sub, link, hint)
 	}

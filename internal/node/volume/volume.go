@@ -140,7 +140,7 @@ func (m *Manager) setupOne(ctx context.Context, values downward.Values, v *corev
 		return mounted{}, err
 	}
 	if !ok {
-		return mounted{}, fmt.Errorf("a volume of kind %s is %w", kindOf(v), ErrUnsupported)
+		return mounted{}, fmt.Errorf("a volume of type %s is %w", kindOf(v), ErrUnsupported)
 	}
 	path := m.path(pod.UID, v)
 	if err := writeAtomically(path, files, m.clock.Now()); err != nil {

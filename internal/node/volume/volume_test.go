@@ -210,7 +210,7 @@ func TestVolumesThatMirrorObjects(t *testing.T) {
 		},
 		"a kind that this node does not know": {
 			source: corev1.VolumeSource{NFS: &corev1.NFSVolumeSource{}},
-			err:    `MountVolume.SetUp failed for volume "v" : a volume of kind nfs is not supported by this node`,
+			err:    `MountVolume.SetUp failed for volume "v" : a volume of type nfs is not supported by this node`,
 		},
 	}
 	for name, tc := range cases {
@@ -583,7 +583,7 @@ func TestMounts(t *testing.T) {
 		"a symbolic link cannot lead out of the volume": {
 			mounts: []corev1.VolumeMount{{Name: "data", MountPath: "/d", SubPath: "out/passwd"}},
 			err: "failed to prepare subPath for volumeMount \"data\" of container \"c\": SubPath `out/passwd` leads out of the volume " +
-				"through a symbolic link to /etc (an absolute link begins at the root of the machine, not where a container has the volume)",
+				"through a symbolic link to /etc (absolute links are resolved against the host's root, not the container's)",
 		},
 		"nor can a relative one": {
 			mounts: []corev1.VolumeMount{{Name: "data", MountPath: "/d", SubPath: "up"}},

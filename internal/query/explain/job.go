@@ -202,7 +202,7 @@ func next(v JobView) []string {
 	if n := int(j.Status.Failed); len(plan.Create) > 0 && n > 0 && !slices.ContainsFunc(v.Pods, podstate.IsFinished) {
 		// The controller remembers when they ended.
 		delay := options.Backoff.Delay(n)
-		return append(problems, fmt.Sprintf("the next pod starts %v after the last failure; the pods that failed are gone", delay))
+		return append(problems, fmt.Sprintf("the next pod starts %v after the last failure; the failed pods were deleted", delay))
 	}
 	return slices.Concat(plan.Because, problems)
 }

@@ -166,7 +166,7 @@ func TestExplainSaysWhyAJobIsWhereItIs(t *testing.T) {
   done      0/1
   pods      0 active (0 ready), 0 succeeded, 2 failed
   failures  2; the Job fails with more than 6
-  now       the next pod starts 20s after the last failure; the pods that failed are gone
+  now       the next pod starts 20s after the last failure; the failed pods were deleted
 `,
 		},
 		"its only pod was deleted with the last restart": {

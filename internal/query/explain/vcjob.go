@@ -148,7 +148,7 @@ func lastEnd(p *corev1.Pod) string {
 			if end == nil || c.RestartCount == 0 {
 				continue
 			}
-			text := fmt.Sprintf("; container %s last ended with exit code %d", c.Name, end.ExitCode)
+			text := fmt.Sprintf("; container %s last exited with code %d", c.Name, end.ExitCode)
 			if w := c.State.Waiting; w != nil && w.Reason != "" {
 				text += " (" + w.Reason + ")"
 			}

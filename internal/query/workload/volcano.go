@@ -38,7 +38,7 @@ func plainly(r *rest.Request, version schema.GroupVersion, resource, namespace s
 func CreateVolcano(ctx context.Context, client kubernetes.Interface, version schema.GroupVersion, resource, namespace string, o runtime.Object) error {
 	body, err := json.Marshal(o)
 	if err != nil {
-		return fmt.Errorf("writing the object: %w", err)
+		return fmt.Errorf("encoding the object: %w", err)
 	}
 	result := plainly(client.Discovery().RESTClient().Post(), version, resource, namespace).Param("fieldManager", fieldManager).Body(body).Do(ctx)
 	if err := result.Error(); err != nil { // unlike the error of Raw, it carries the message of the API server
@@ -136,7 +136,7 @@ func (a absent) Delete(ctx context.Context, name string, opts metav1.DeleteOptio
 	opts.APIVersion, opts.Kind = "v1", "DeleteOptions"
 	body, err := json.Marshal(opts)
 	if err != nil {
-		return fmt.Errorf("writing the options: %w", err)
+		return fmt.Errorf("encoding the options: %w", err)
 	}
 	return plainly(a.connection.Delete(), a.version, a.resource, a.namespace).Name(name).Body(body).Do(ctx).Error()
 }
@@ -158,7 +158,7 @@ func (a absent) Watch(ctx context.Context, opts metav1.ListOptions) (watch.Inter
 	}
 	values, err := parameters{a.version}.EncodeParameters(&opts, a.version)
 	if err != nil {
-		return nil, fmt.Errorf("writing the options: %w", err)
+		return nil, fmt.Errorf("encoding the options: %w", err)
 	}
 	for key, list := range values {
 		for _, value := range list {
@@ -194,7 +194,7 @@ func (e *kindEvents) Decode() (watch.EventType, runtime.Object, error) {
 		o = &metav1.Status{}
 	}
 	if err := json.Unmarshal(message.Object.Raw, o); err != nil {
-		return "", nil, fmt.Errorf("reading a message of the watch: %w", err)
+		return "", nil, fmt.Errorf("decoding a watch event: %w", err)
 	}
 	return watch.EventType(message.Type), o, nil
 }

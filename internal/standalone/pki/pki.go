@@ -217,7 +217,7 @@ func (e *ensurer) serviceAccount() error {
 	}
 	switch {
 	case errors.As(err, new(damage)):
-		e.note("created a new key for service account tokens, because %v; pods that hold a token must be started again", err)
+		e.note("created a new key for service account tokens, because %v; pods that hold a token must be restarted", err)
 	case !errors.Is(err, os.ErrNotExist):
 		return err
 	}

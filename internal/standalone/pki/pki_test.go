@@ -160,7 +160,7 @@ func TestEnsureChangesOnlyWhatItMust(t *testing.T) {
 		},
 		"the token key when it is damaged": {
 			before: garble("service-account.key"), server: server, later: day, rewrote: []string{"service-account.key"},
-			said: []string{"pods that hold a token must be started again"},
+			said: []string{"pods that hold a token must be restarted"},
 		},
 		"what a crash left half done: keys written, certificates not": {
 			before: func(t *testing.T, dir string) {

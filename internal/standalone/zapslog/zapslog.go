@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package zapslog makes a zap logger that writes to a slog handler, for etcd, which takes no other.
+// Package zapslog adapts a slog handler to the zap logger that etcd requires.
 package zapslog
 
 import (

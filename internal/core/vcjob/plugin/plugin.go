@@ -195,7 +195,7 @@ func portProblem(argument string, port int) []string {
 	if isPort(port) {
 		return nil
 	}
-	return []string{fmt.Sprintf("--%s: %d is not a port, which is 1 to 65535", argument, port)}
+	return []string{fmt.Sprintf("--%s: %d is not a valid port: use 1 to 65535", argument, port)}
 }
 
 // taskOf returns the task of that name; nil: there is none.

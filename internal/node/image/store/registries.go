@@ -33,7 +33,7 @@ type Registries struct {
 
 // AddFlags adds --registry-mirror and --registry-ca.
 func (r *Registries) AddFlags(flags *pflag.FlagSet) {
-	flags.StringArrayVar(&r.Mirrors, "registry-mirror", nil, "pull images from a mirror instead of their registry, as `[REGISTRY=]URL`; "+
+	flags.StringArrayVar(&r.Mirrors, "registry-mirror", nil, "Pull images from a mirror instead of their registry, as `[REGISTRY=]URL`; "+
 		`REGISTRY defaults to docker.io, and * means all (repeatable; saved in the data directory, "" clears it)`)
 	flags.StringArrayVar(&r.CAFiles, "registry-ca", nil, "PEM `file` with CA certificates to trust for registries "+
 		`(repeatable; saved in the data directory, "" clears it)`)

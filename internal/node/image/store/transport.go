@@ -52,7 +52,7 @@ func newTransport(at endpoint, cas []string) (*registryTransport, error) {
 func (t *registryTransport) RoundTrip(request *http.Request) (*http.Response, error) {
 	if request.URL.Scheme == "http" && !t.endpoint.AllowHTTP {
 		if request.URL.Host != t.endpoint.Host {
-			return nil, errors.New("refusing to switch from HTTPS to plain HTTP")
+			return nil, errors.New("a redirect from HTTPS to plain HTTP is not allowed")
 		}
 		request = request.Clone(request.Context())
 		request.URL.Scheme = "https"

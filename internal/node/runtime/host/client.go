@@ -105,7 +105,7 @@ func (c *client) awaitHello() error {
 		return fmt.Errorf("waiting for the spawner: %w", err)
 	}
 	if r.Kind != spawner.ReplyHello {
-		return fmt.Errorf("waiting for the spawner: it said %d instead of hello", r.Kind)
+		return fmt.Errorf("waiting for the spawner: got message %d instead of hello", r.Kind)
 	}
 	c.pid = int(r.PID)
 	return nil
@@ -115,7 +115,7 @@ func (c *client) awaitHello() error {
 // returns.
 func (c *client) fork(cloneFlags uint64, image []byte, fds ...int) (*forking, error) {
 	if len(image) > spawner.MaxImage {
-		return nil, fmt.Errorf("handing over %d bytes of arguments and environment: more than %d", len(image), spawner.MaxImage)
+		return nil, fmt.Errorf("passing %d bytes of arguments and environment: the limit is %d", len(image), spawner.MaxImage)
 	}
 	memory, err := unix.MemfdCreate("drover-request", unix.MFD_CLOEXEC)
 	if err != nil {

@@ -229,7 +229,7 @@ func (r *Runtime) follow(x *execution, p *plan, e runtime.Exec, c *container, s 
 	closeFD(fd)
 	s.finish()
 	if err != nil {
-		return 0, fmt.Errorf("waiting for the command to end: %w", err)
+		return 0, fmt.Errorf("waiting for the command to exit: %w", err)
 	}
 	status := syscall.WaitStatus(reply.Status)
 	if status.Signaled() {

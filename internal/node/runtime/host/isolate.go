@@ -124,7 +124,7 @@ func (p *plan) clone(what, path string, recursive bool) int {
 	if recursive {
 		flags |= unix.AT_RECURSIVE
 	}
-	p.setup.Do("taking "+what+" from the host", unix.SYS_OPEN_TREE, cwd, p.str(path), num(flags)).Save(reg)
+	p.setup.Do("cloning the mount of "+what+" from the host", unix.SYS_OPEN_TREE, cwd, p.str(path), num(flags)).Save(reg)
 	return reg
 }
 

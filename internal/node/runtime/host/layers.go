@@ -155,7 +155,7 @@ func (p *plan) bind(l layer, target string, makePlace bool) {
 		flags |= unix.AT_RECURSIVE
 	}
 	reg := p.register()
-	p.setup.Do("taking "+l.path+" from the host", unix.SYS_OPEN_TREE, cwd, p.str(l.path), num(flags)).Save(reg).
+	p.setup.Do("cloning the mount of "+l.path+" from the host", unix.SYS_OPEN_TREE, cwd, p.str(l.path), num(flags)).Save(reg).
 		Ignore(uintptr(unix.ENOENT)).Ignore(uintptr(unix.ENOTDIR)).Skip(3)
 	p.restrict(l.path, reg, unix.MOUNT_ATTR_RDONLY|unix.MOUNT_ATTR_NODEV)
 	p.moveIfThere("mounting "+l.path, reg, target)

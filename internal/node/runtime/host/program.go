@@ -95,7 +95,7 @@ func (r *Runtime) containerPlan(c *container) (*plan, error) {
 	if c.rec.pidNamespace() {
 		p.image.Header.Flags |= spawner.FlagPIDOne
 	} else {
-		p.setup.Do("becoming the parent of orphans", unix.SYS_PRCTL, num(unix.PR_SET_CHILD_SUBREAPER), num(1), zero, zero, zero)
+		p.setup.Do("becoming a subreaper", unix.SYS_PRCTL, num(unix.PR_SET_CHILD_SUBREAPER), num(1), zero, zero, zero)
 		p.image.Header.Kill = p.image.String("/proc/thread-self/children")
 		if f := c.rec.Cgroup.killFile(); f != "" {
 			p.openAs("opening the cgroup", f, unix.O_WRONLY, spawner.RegKill)
@@ -241,7 +241,7 @@ func (p *plan) pipe(s *runtime.Spec, reader int) (writer int) {
 
 func (p *plan) own(s *runtime.Spec, reg int) {
 	if s.UID != nil && *s.UID != 0 {
-		p.setup.Do("giving standard output to the user", unix.SYS_FCHOWN, regValue(reg), num(int(*s.UID)), num(-1)).
+		p.setup.Do("changing the owner of standard output", unix.SYS_FCHOWN, regValue(reg), num(int(*s.UID)), num(-1)).
 			Ignore(uintptr(unix.EPERM)).Ignore(uintptr(unix.EINVAL))
 	}
 }
@@ -274,9 +274,9 @@ func (r *Runtime) commandSteps(p *plan, rec *record, groups []int, stdio [3]int,
 	for _, reg := range groups {
 		c.Do("joining the cgroup", unix.SYS_WRITE, regValue(reg), p.str("0"), num(1))
 	}
-	c.Do("beginning a session", unix.SYS_SETSID)
+	c.Do("creating a session", unix.SYS_SETSID)
 	if p.image.Header.Flags&spawner.FlagTTY != 0 {
-		c.Do("taking the terminal", unix.SYS_IOCTL, regValue(spawner.RegSlave), num(unix.TIOCSCTTY), zero)
+		c.Do("setting the controlling terminal", unix.SYS_IOCTL, regValue(spawner.RegSlave), num(unix.TIOCSCTTY), zero)
 	}
 	for fd, reg := range stdio {
 		c.Do("setting up standard streams", unix.SYS_DUP3, regValue(reg), num(fd), zero)
@@ -284,7 +284,7 @@ func (r *Runtime) commandSteps(p *plan, rec *record, groups []int, stdio [3]int,
 	// All of the fork's are close-on-exec anyway.
 	c.Do("closing files", unix.SYS_CLOSE_RANGE, num(3), spawner.N(^uint32(0)), num(unix.CLOSE_RANGE_CLOEXEC)).
 		Ignore(uintptr(unix.ENOSYS)).Ignore(uintptr(unix.EINVAL))
-	c.Do("setting the file mode mask", unix.SYS_UMASK, num(0o022))
+	c.Do("setting the umask", unix.SYS_UMASK, num(0o022))
 	if r.uid == 0 && !rec.UserNamespace {
 		p.writeOOMScore(s.OOMScoreAdj)
 	}
@@ -297,14 +297,14 @@ func (r *Runtime) commandSteps(p *plan, rec *record, groups []int, stdio [3]int,
 	c.Do(fmt.Sprintf("changing to the working directory %s", dir), unix.SYS_CHDIR, p.str(dir))
 	r.dropPrivileges(p, rec)
 	if h := p.image.Header; h.Flags&spawner.FlagPIDOne == 0 {
-		c.Do("tying the command to its init", unix.SYS_PRCTL, num(unix.PR_SET_PDEATHSIG), num(int(unix.SIGKILL)), zero, zero, zero)
+		c.Do("setting the parent death signal", unix.SYS_PRCTL, num(unix.PR_SET_PDEATHSIG), num(int(unix.SIGKILL)), zero, zero, zero)
 	}
-	c.Do("letting signals through", unix.SYS_RT_SIGPROCMASK, num(unix.SIG_SETMASK), spawner.Ptr(p.image.Words(0)), zero, num(8))
+	c.Do("unblocking signals", unix.SYS_RT_SIGPROCMASK, num(unix.SIG_SETMASK), spawner.Ptr(p.image.Words(0)), zero, num(8))
 }
 
 // writeOOMScore adds the setting of the command's score: the spawner's is not for it.
 func (p *plan) writeOOMScore(score int) {
-	const step = "setting the score for the out-of-memory killer"
+	const step = "setting oom_score_adj"
 	text := strconv.Itoa(score)
 	reg := p.register()
 	p.command.Do(step, unix.SYS_OPENAT, cwd, p.str("/proc/self/oom_score_adj"), num(unix.O_WRONLY|unix.O_CLOEXEC), zero).Save(reg)
@@ -343,7 +343,7 @@ func (r *Runtime) dropPrivileges(p *plan, rec *record) {
 		}
 	}
 	if s.NoNewPrivs {
-		c.Do("giving up new privileges", unix.SYS_PRCTL, num(unix.PR_SET_NO_NEW_PRIVS), num(1), zero, zero, zero)
+		c.Do("setting no_new_privs", unix.SYS_PRCTL, num(unix.PR_SET_NO_NEW_PRIVS), num(1), zero, zero, zero)
 	}
 }
 
@@ -415,7 +415,7 @@ func execError(r spawner.Reply, paths []string, name string) *runtime.StartError
 	switch {
 	case r.Errno == spawner.ErrnoInterpreter:
 		e.Errno, e.Kind = syscall.ENOENT, runtime.ErrCommandNotFound
-		e.Detail = fmt.Sprintf("%s is there, but the interpreter or loader that it names is not", path)
+		e.Detail = fmt.Sprintf("%s exists, but its interpreter or loader does not", path)
 	case e.Errno == syscall.ENOENT && strings.Contains(name, "/"):
 		e.Kind, e.Detail = runtime.ErrCommandNotFound, "no such file"
 	case e.Errno == syscall.ENOENT:

@@ -103,7 +103,7 @@ func readRecord(dir string) (*record, journal, error) {
 func readJournal(dir string) (journal, error) {
 	_, rest, err := readRecordFile(dir)
 	if err != nil {
-		return journal{}, fmt.Errorf("reading what became of a container: %w", err)
+		return journal{}, fmt.Errorf("reading a container's journal: %w", err)
 	}
 	return parseJournal(rest), nil
 }

@@ -44,7 +44,7 @@ func (r *Runtime) recoverOne(ctx context.Context, id string) error {
 		if alive, _ := initLives(dir); alive {
 			return fmt.Errorf("the container is running, but %s is damaged: restore the file or wait for the container to exit", filepath.Join(dir, recordFile))
 		}
-		r.log.Info("Removing what is left of a container that never ran", "container", id)
+		r.log.Info("Removing the files of a container that never ran", "container", id)
 		return fstree.Remove(dir)
 	}
 	if err != nil {
@@ -93,7 +93,7 @@ func (r *Runtime) find(c *container, j journal) error {
 	}
 	pidfd, err := unix.PidfdOpen(j.pid, 0)
 	if err != nil && !errors.Is(err, unix.ESRCH) {
-		return fmt.Errorf("getting hold of process %d: %w", j.pid, err)
+		return fmt.Errorf("opening process %d: %w", j.pid, err)
 	}
 	// The number was the init's as long as the init held its lock. If it still does, the descriptor is the init's for good.
 	if alive, lockErr := initLives(c.dir); err != nil || lockErr != nil || !alive {
@@ -124,7 +124,7 @@ func (r *Runtime) prune(ctx context.Context) error {
 		}
 	}
 	if err := errors.Join(append(errs, r.cgroups.prune(ctx, known))...); err != nil {
-		return fmt.Errorf("removing what an earlier process left: %w", err)
+		return fmt.Errorf("removing stale files: %w", err)
 	}
 	return nil
 }

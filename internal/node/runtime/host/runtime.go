@@ -435,7 +435,7 @@ func (r *Runtime) conclude(c *container) {
 	case err != nil:
 		reason = err.Error()
 	case j.exit == nil:
-		reason = "its init process ended without recording an exit; it was killed"
+		reason = "its init process exited without recording an exit code; it was killed"
 	}
 	if j.exit == nil {
 		c.killLeftovers(j)

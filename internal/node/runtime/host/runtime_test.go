@@ -199,7 +199,7 @@ func TestCommandsThatCannotRun(t *testing.T) {
 		"a path below a file":                   {"/etc/passwd/x", runtime.ErrCommandNotFound, 127, `executing "/etc/passwd/x": no such file`},
 		"a file without permission":             {plain, runtime.ErrCommandNotExecutable, 126, `permission denied`},
 		"a directory":                           {"/etc", runtime.ErrCommandNotExecutable, 126, `permission denied`},
-		"a script whose interpreter is missing": {noInterpreter, runtime.ErrCommandNotFound, 127, "is there, but the interpreter"},
+		"a script whose interpreter is missing": {noInterpreter, runtime.ErrCommandNotFound, 127, "exists, but its interpreter"},
 		"a file that is no program":             {garbage, runtime.ErrCommandNotExecutable, 126, "neither a program for this machine nor a script"},
 	}
 	eachIsolation(t, func(w *world) {

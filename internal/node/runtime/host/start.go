@@ -175,7 +175,7 @@ func (r *Runtime) awaitSettled(ctx context.Context, c *container, sp *client, f 
 	case <-f.settled:
 		return
 	case <-ctx.Done():
-		r.log.Warn("Killing a container whose start has taken too long", "container", c.rec.Spec.ID)
+		r.log.Warn("Killing a container that did not start in time", "container", c.rec.Spec.ID)
 		c.signal(unix.SIGKILL)
 		<-c.ended
 	case <-c.ended:
@@ -197,7 +197,7 @@ func (r *Runtime) settleByJournal(ctx context.Context, c *container, p *plan) er
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		return errors.New("its init has been killed")
+		return errors.New("its init process was killed")
 	}
 	if c.pidfd == nil {
 		if err := r.find(c, j); err != nil {

@@ -26,7 +26,7 @@ func (r *Runtime) Stdin(id string) (io.WriteCloser, error) {
 		return nil, fmt.Errorf("opening the standard input of container %q: %w", id, err)
 	}
 	if !c.rec.Spec.Stdin {
-		return nil, fmt.Errorf("opening the standard input of container %q: %w", id, unsupportedf("it has none"))
+		return nil, fmt.Errorf("opening the standard input of container %q: %w", id, unsupportedf("the container does not set stdin: true"))
 	}
 	if isClosed(c.done) {
 		return nil, fmt.Errorf("opening the standard input of container %q: %w", id, runtime.ErrNotRunning)

@@ -53,7 +53,7 @@ func newTrash(dir string, log *slog.Logger) (*trash, error) {
 	}
 	left, err := os.ReadDir(dir)
 	if err != nil {
-		return nil, fmt.Errorf("looking into the trash: %w", err)
+		return nil, fmt.Errorf("listing the trash: %w", err)
 	}
 	t := &trash{dir: dir, log: log, changed: make(chan struct{}, 1), ended: make(chan struct{})}
 	for _, e := range left {

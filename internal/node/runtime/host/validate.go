@@ -38,7 +38,7 @@ func (r *Runtime) supports(s *runtime.Spec) error {
 	case r.userNamespace:
 		for _, g := range s.Groups {
 			if s.GID == nil || g != *s.GID {
-				no("supplementary group %d: an ordinary user can have one group only in a container", g)
+				no("supplementary group %d: an unprivileged user can have only one group in a container", g)
 			}
 		}
 	}

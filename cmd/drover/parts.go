@@ -110,6 +110,7 @@ func (b *builder) controllers(_ context.Context, env *standalone.Env) (standalon
 	if err != nil {
 		return nil, err
 	}
+	c.UseArchive(notifierArchive(env))
 	b.served = c.VolcanoServed()
 	return c, nil
 }

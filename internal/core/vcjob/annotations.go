@@ -6,6 +6,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
+	"github.com/drover-dev/drover/internal/core/suggest"
 )
 
 // Annotations with which a Job opts in to behaviour that Volcano does not have. Their values are "true" and "false".
@@ -16,16 +17,26 @@ const (
 	RespectMinimumKey = "drover.dev/respect-minimum"
 )
 
+// retainLogsKey set to "false" keeps the logs of a Job's pods out of the run archive, as for a batch/v1 Job.
+const retainLogsKey = "drover.dev/retain-failed-logs"
+
 // OptInKeys returns the keys of the opt-in annotations.
 func OptInKeys() []string { return []string{RespectMinimumKey, TTLWhenAbortedKey} }
 
 func optedIn(j *batch.Job, key string) bool { return j.Annotations[key] == "true" }
 
-// warnOfInvalidAnnotations emits an event for each opt-in annotation whose value is ignored.
+// warnOfInvalidAnnotations emits an event for each unknown annotation and each invalid opt-in value.
 func (t *turn) warnOfInvalidAnnotations() {
 	for _, key := range OptInKeys() {
 		if value, set := t.job.Annotations[key]; set && value != "true" && value != "false" {
 			t.event(corev1.EventTypeWarning, ReasonInvalidAnnotation, `annotation %s is ignored: %q must be "true" or "false"`, key, value)
 		}
+	}
+	known := append(OptInKeys(), retainLogsKey,
+		"drover.dev/retry-of", "drover.dev/rerun-of", "drover.dev/respect-concurrency", // set by commands
+		"drover.dev/notify", "drover.dev/notify-after", // validated by the notifier
+	)
+	for _, problem := range suggest.Annotations(t.job.Annotations, "Volcano Jobs", known) {
+		t.event(corev1.EventTypeWarning, ReasonInvalidAnnotation, "%s", problem)
 	}
 }

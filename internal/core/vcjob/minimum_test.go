@@ -52,3 +52,29 @@ func TestInvalidOptInValuesAreReported(t *testing.T) {
 		t.Errorf("events %v, want one InvalidAnnotation", events)
 	}
 }
+
+func TestUnknownAnnotationsAreReported(t *testing.T) {
+	s := newScene(batch.Pending, task("t", 1))
+	s.o.Job.Annotations = map[string]string{"drover.dev/respect-minimun": "true", "drover.dev/notify": "ops"}
+	want := "annotation drover.dev/respect-minimun is ignored: Volcano Jobs have no such annotation; did you mean drover.dev/respect-minimum?"
+	if events := Decide(s.o).Events; len(events) != 1 || events[0].Message != want {
+		t.Errorf("events %v, want %q", events, want)
+	}
+}
+
+func TestPodsInheritTheLogRetentionOfTheirJob(t *testing.T) {
+	const key = "drover.dev/retain-failed-logs"
+	j := newJob(task("t", 1))
+	j.Annotations = map[string]string{key: "false"}
+	builder, err := NewBuilder(j, false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	p, err := builder.Pod(Creation{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := p.Annotations[key]; got != "false" {
+		t.Errorf("%s is %q, want false", key, got)
+	}
+}

@@ -95,6 +95,7 @@ func (b *Builder) describe(p *corev1.Pod, task *batch.TaskSpec, c Creation) {
 		take(p.Annotations, b.job.Annotations, key)
 	}
 	take(p.Annotations, b.job.Annotations, batch.RevocableZoneKey)
+	take(p.Annotations, b.job.Annotations, retainLogsKey) // nodes see no Jobs
 	if !take(p.Annotations, b.job.Annotations, batch.MinAvailableKey) {
 		take(p.Annotations, b.job.Annotations, batch.MaxUnavailableKey)
 	}

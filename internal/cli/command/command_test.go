@@ -141,6 +141,12 @@ func TestPrint(t *testing.T) {
 			"Error: listing jobs: jobs.batch is forbidden: not yours\nTry: drover kubectl auth can-i --list   # lists your permissions in the namespace\n",
 			command.ExitFailed,
 		},
+		"a webhook denial gets no RBAC hint": {
+			apierrors.NewForbidden(jobs, "", errors.New(`admission webhook "w" denied the request`)),
+			target.Target{},
+			"Error: jobs.batch is forbidden: admission webhook \"w\" denied the request\n",
+			command.ExitFailed,
+		},
 		"flags that contradict each other": {
 			target.ErrTwoTargets,
 			target.Target{DataDir: "/d", Context: "c"},

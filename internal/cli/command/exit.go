@@ -46,7 +46,11 @@ var exitMeanings = []struct {
 func ExitCodesHelp(codes ...ExitCode) string {
 	var b strings.Builder
 	b.WriteString("Exit codes:\n")
+	awaits := len(codes) == 0 || slices.Contains(codes, ExitStopped)
 	for _, m := range exitMeanings {
+		if m.code == ExitFailed && !awaits {
+			m.meaning = "the command failed"
+		}
 		if len(codes) == 0 || slices.Contains(codes, m.code) {
 			fmt.Fprintf(&b, "  %3d  %s\n", int(m.code), m.meaning)
 		}

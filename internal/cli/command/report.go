@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"net"
 	"net/url"
+	"regexp"
 	"strings"
 	"syscall"
 
@@ -83,6 +84,9 @@ func Classify(f *Factory, err error) error {
 	return &classified
 }
 
+// admissionDenial matches the API server's messages for a 403 that comes from admission rather than from RBAC.
+var admissionDenial = regexp.MustCompile(`denied (the )?request|(exceeded|failed) quota|violates PodSecurity|enforces Pod Security|because it is being terminated`)
+
 // advice returns the lines of what to try: those the error brings, else those that follow from its cause.
 func advice(f *Factory, err error) []string {
 	type advised interface {
@@ -105,7 +109,7 @@ func advice(f *Factory, err error) []string {
 		return startPlane(f)
 	case unreachable(f, err) != "":
 		return []string{"drover kubectl --kubeconfig FILE cluster-info, or another --kubeconfig or --context"}
-	case apierrors.IsForbidden(err):
+	case apierrors.IsForbidden(err) && !admissionDenial.MatchString(err.Error()):
 		return []string{f.Line("kubectl auth can-i --list   # lists your permissions in the namespace")}
 	}
 	return nil

@@ -292,7 +292,7 @@ func (o *Options) overdue(c found) string {
 		plan.Start[0].Due.Format("Mon 2006-01-02 15:04:05 MST"), cronjob.AnnotationOnEdit)
 }
 
-// upcoming returns up to limit runs of one CronJob that start by cutoff (zero for no cutoff), or why it has none.
+// upcoming returns up to limit runs of one CronJob that start by cutoff (zero for no cutoff), and why any are missing.
 func (o *Options) upcoming(facts *cronjob.CronJob, limit int, cutoff time.Time) (due []Due, problem string) {
 	rules := cronjob.Read(facts, time.LoadLocation, o.Factory.ControllerZone())
 	s := rules.Schedule()
@@ -325,6 +325,9 @@ func (o *Options) upcoming(facts *cronjob.CronJob, limit int, cutoff time.Time) 
 			d.Notes = append(d.Notes, "starts "+off.String()+" later")
 		}
 		due = append(due, d)
+	}
+	if end := o.To.Add(-rules.Offset()); !o.To.IsZero() && at.After(end) { // no later row can carry the note
+		return due, lostBetween(s, before, end.In(zone))
 	}
 	return due, ""
 }

@@ -36,6 +36,7 @@ func TestCommand(t *testing.T) {
 		"one":              {"cronjob/backup", "-c", "2"},
 		"all-namespaces":   {"-A", "-c", "4"},
 		"summer-time":      {"backup", "--from", "2000-03-25", "--to", "2000-03-28"},
+		"only-a-dst-gap":   {"backup", "--from", "2000-03-25 22:00", "--to", "2000-03-26 06:00"},
 		"winter-time":      {"backup", "--from", "2000-10-28", "--to", "2000-10-30"},
 		"truncated":        {"--to", "1000h", "-c", "2"},
 		"exactly-full":     {"backup", "--to", "48h", "-c", "2"},

@@ -19,7 +19,9 @@ func (s *Schedule) Describe() string {
 		return "never"
 	}
 	text := s.timesInWords() + s.daysInWords() + s.monthsInWords()
-	if s.zone != nil {
+	if s.zone != nil && s.zone.String() == "Local" {
+		text += ", local time"
+	} else if s.zone != nil {
 		text += ", " + s.zone.String() + " time"
 	}
 	return text

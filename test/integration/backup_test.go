@@ -63,6 +63,9 @@ func TestBackupUnderLoadRestores(t *testing.T) {
 	if text := fails(t, drover(p.Dir, "restore", file)); !strings.Contains(text, "is not empty") {
 		t.Errorf("restoring over a cluster: %s", text)
 	}
+	if text, err := drover(p.Dir, "backup", "-").CombinedOutput(); err == nil || !strings.Contains(string(text), "name a file") {
+		t.Errorf("backing up to standard output: %s", text)
+	}
 	noError(t, p.Stop())
 
 	whole, err := os.ReadFile(file)

@@ -25,7 +25,7 @@ certificates. Volumes and images are not included. The file contains Secrets and
 
 ` + command.ExitCodesHelp(command.ExitOK, command.ExitFailed, command.ExitUsage),
 		Example: "  drover backup /srv/backups/drover.tar.gz",
-		Args:    cobra.ExactArgs(1),
+		Args:    oneFile,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			dir, err := f.Target.PlaneDir()
 			if err != nil {
@@ -50,7 +50,7 @@ Jobs that had finished when the backup was taken stay finished. Pods that were r
 
 ` + command.ExitCodesHelp(command.ExitOK, command.ExitFailed, command.ExitUsage),
 		Example: "  drover restore /srv/backups/drover.tar.gz && drover up --detach",
-		Args:    cobra.ExactArgs(1),
+		Args:    oneFile,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			dir, err := f.Target.PlaneDir()
 			if err != nil {
@@ -65,4 +65,12 @@ Jobs that had finished when the backup was taken stay finished. Pods that were r
 			return nil
 		},
 	}
+}
+
+// oneFile rejects "-", with which "drover backup - > FILE" would succeed and leave FILE empty.
+func oneFile(cmd *cobra.Command, args []string) error {
+	if len(args) == 1 && args[0] == "-" {
+		return command.Usagef("%s does not support standard input or output: name a file", cmd.Name())
+	}
+	return cobra.ExactArgs(1)(cmd, args)
 }

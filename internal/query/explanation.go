@@ -21,6 +21,25 @@ import (
 	"github.com/drover-dev/drover/internal/query/workload"
 )
 
+// ExplainRef finds a workload and explains it. For a deleted CronJob, it explains the last recorded run.
+func (s *Source) ExplainRef(ctx context.Context, ref Ref) (string, error) {
+	w, err := s.Find(ctx, ref)
+	if err == nil {
+		return s.Explain(ctx, w)
+	}
+	if !ref.isCron() || !apierrors.IsNotFound(err) {
+		return "", err
+	}
+	runs, _ := s.CronRuns(ctx, ref, Filter{Limit: 1}) // without runs, "not found" is the more useful error
+	if len(runs) == 0 {
+		return "", err
+	}
+	var r explain.Report
+	fmt.Fprintf(&r, "%s no longer exists; this is its last recorded run\n", ref.Name)
+	err = s.addExplanation(ctx, &r, runs[0].Ref)
+	return r.String(), err
+}
+
 // Explain returns the text of "drover explain" for a live or archived workload.
 func (s *Source) Explain(ctx context.Context, w *Workload) (string, error) {
 	var r explain.Report
@@ -60,7 +79,7 @@ func (s *Source) explainVolcanoJob(ctx context.Context, r *explain.Report, w *Wo
 	o.Options.MaxPendingPods = s.MaxPendingPods
 	r.WriteString(explain.Text(o))
 	deleted, _ := s.DeletedPods(ctx, w, o.Pods, maxAttempts) // as in explainJob
-	s.addPodResults(ctx, r, slices.Concat(o.Pods, deleted))
+	s.addPodResults(ctx, r, w, slices.Concat(o.Pods, deleted))
 	var preemptions, others []corev1.Event
 	for _, e := range s.events(ctx, w) {
 		switch e.Reason {
@@ -82,7 +101,7 @@ func (s *Source) explainArchived(ctx context.Context, r *explain.Report, w *Work
 		r.Line("failures", "failed indexes: %s", *j.Status.FailedIndexes)
 	}
 	pods, err := s.DeletedPods(ctx, w, nil, maxAttempts)
-	s.addPodResults(ctx, r, pods)
+	s.addPodResults(ctx, r, w, pods)
 	return err
 }
 
@@ -171,8 +190,10 @@ func addHeadline(r *explain.Report, w *Workload) {
 	r.Line("done", "%s", w.Progress)
 }
 
-func (s *Source) addPodResults(ctx context.Context, r *explain.Report, pods []*corev1.Pod) {
-	if p := workload.LastFailed(pods); p != nil {
+func (s *Source) addPodResults(ctx context.Context, r *explain.Report, w *Workload, pods []*corev1.Pod) {
+	// A run that succeeds early deletes its remaining pods. Their exit codes are not failures.
+	relevant := slices.DeleteFunc(slices.Clone(pods), func(p *corev1.Pod) bool { return w.State == Succeeded && p.DeletionTimestamp != nil })
+	if p := workload.LastFailed(relevant); p != nil {
 		r.Line("failed", "pod %s: %s", p.Name, workload.PodFailure(p))
 	}
 	s.addOutputWarnings(ctx, r, pods)

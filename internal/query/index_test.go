@@ -215,3 +215,22 @@ func TestAQueueShowsItsUsageAndWhoWaits(t *testing.T) {
 		t.Errorf("queue (-want +got):\n%s", diff)
 	}
 }
+
+func TestRunBlockedByAnActiveJobCountsAsMissed(t *testing.T) {
+	c := clitest.CronJob("backup", "0 * * * *", clitest.Ledger(cronjob.Tick{Due: clitest.Epoch.Add(time.Hour), Outcome: cronjob.SkippedActive}))
+	o, err := newIndex(t, fake.NewClientset(c)).Overview(t.Context(), Filter{})
+	must(t, err)
+	if o.Counts[Missed] != 1 || len(o.Problems) != 1 {
+		t.Errorf("counts %v and problems %+v, want one missed run", o.Counts, o.Problems)
+	}
+}
+
+func TestRunsOfOneSecondAreOrderedByScheduledTime(t *testing.T) {
+	c, first, second, _ := backup()
+	first.Status.StartTime = second.Status.StartTime
+	runs, err := newIndex(t, fake.NewClientset(c, first, second)).CronRuns(t.Context(), Ref{Kind: "cronjob", Namespace: c.Namespace, Name: c.Name}, Filter{})
+	must(t, err)
+	if got, want := describeRuns(runs), "02:00 succeeded, 02:00 failed"; got != want {
+		t.Errorf("runs %q, want %q", got, want)
+	}
+}

@@ -116,9 +116,9 @@ func (f Filter) deletedRuns() archive.Filter {
 	return archive.Filter{Namespace: f.Namespace, Search: f.Search, Outcome: archive.Outcome(f.State), Since: f.Since, DeletedOnly: true}
 }
 
-// sortRuns puts the newest run first, and keeps the order of runs that started in the same second.
+// sortRuns puts the newest run of a CronJob first. Within a second, as in a backfill, the scheduled time in the name decides.
 func sortRuns(runs []Run) {
-	slices.SortStableFunc(runs, func(a, b Run) int { return b.Start.Compare(a.Start) })
+	slices.SortStableFunc(runs, func(a, b Run) int { return cmp.Or(b.Start.Compare(a.Start), cmp.Compare(b.Name, a.Name)) })
 }
 
 // page returns up to limit items (0: all) from offset on. The result is never nil, so that it is a list in JSON.

@@ -48,7 +48,7 @@ type sortKey struct {
 	position int
 }
 
-// newestFirst returns the order of sortRuns without moving the runs, which is much faster for long lists.
+// newestFirst orders runs by their start without moving them, which is much faster for long lists.
 func newestFirst(runs []*Run) []sortKey {
 	keys := make([]sortKey, len(runs))
 	for i, r := range runs {

@@ -57,8 +57,8 @@ func tickState(t cronjob.Tick) State {
 		return resultState(t.Result)
 	case cronjob.Waiting, cronjob.Unobserved:
 		return ""
-	case cronjob.MissedAway, cronjob.MissedDeadline, cronjob.MissedLate, cronjob.FailedStart:
-		return Missed
+	case cronjob.MissedAway, cronjob.MissedDeadline, cronjob.MissedLate, cronjob.FailedStart, cronjob.SkippedActive, cronjob.SkippedLimit:
+		return Missed // as in notifications: a stuck run that blocks its successors is a problem
 	default:
 		return Skipped
 	}

@@ -75,11 +75,7 @@ func Run(ctx context.Context, o *Options) error {
 	if err != nil {
 		return err
 	}
-	var text string
-	w, err := src.Find(ctx, query.RefOf(namespace, o.Ref))
-	if err == nil {
-		text, err = src.Explain(ctx, w)
-	}
+	text, err := src.ExplainRef(ctx, query.RefOf(namespace, o.Ref))
 	if err != nil {
 		return pick.Explain(ctx, f, o.Ref, "explaining", err)
 	}

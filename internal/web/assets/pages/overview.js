@@ -28,7 +28,7 @@ export async function overview(params, session) {
         ? table(['Latest run', 'Status', 'When', 'Times', 'Cause'], shown.map((p) => [nameCell(p), badge(p.state), timeCell(p.end ?? p.start), p.count, p.cause]))
         : empty('Nothing failed or was missed in the last 24 hours.')),
     card('Last and next 12 hours',
-      [lanes.length < data.allLanes && h('span', {}, lanes.length, ' of ', data.allLanes), legend('succeeded', 'failed', 'missed', 'running', 'upcoming')],
+      [lanes.length < data.allLanes && h('span', {}, lanes.length, ' of ', data.allLanes), legend('succeeded', 'failed', 'missed', 'running', 'suspended', 'upcoming')],
       lanes.length ? dayTimeline(lanes, Date.parse(data.now)) : empty('Nothing ran and nothing is scheduled. Try:', 'drover run hello -- echo hello')),
   ];
 }

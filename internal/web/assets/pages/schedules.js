@@ -38,7 +38,7 @@ function strip(runs) {
 
 /** @param {Run[]} runs oldest first */
 function trend(runs) {
-  const times = runs.filter((run) => run.end).map((run) => elapsed(run) ?? 0);
+  const times = runs.filter((run) => run.state === 'succeeded' || run.state === 'failed').map((run) => elapsed(run) ?? 0);
   if (!times.length) return '–';
   const longest = Math.max(1, ...times);
   const points = times.map((ms, i) => `${(80 * i) / Math.max(1, times.length - 1)},${22 - (20 * ms) / longest}`).join(' ');

@@ -23,9 +23,9 @@ const mountPath = "/etc/drover/notify"
 // NewCommand returns the notify command. dataDir returns the standalone cluster's data directory, and is nil in drover-controller.
 func NewCommand(dataDir func() (string, error)) *cobra.Command {
 	var file string
-	location := "the data directory"
+	program, location := "drover", "the data directory"
 	if dataDir == nil {
-		location, dataDir = mountPath, func() (string, error) { return mountPath, nil }
+		program, location, dataDir = "drover-controller", mountPath, func() (string, error) { return mountPath, nil }
 	}
 	test := &cobra.Command{
 		Use:   "test [TARGET...]",
@@ -62,7 +62,7 @@ Then select them on a workload with the annotation "` + notify.TargetsKey + `: o
 Exit codes:
     0  every test message was delivered
     1  the file is invalid, or a delivery failed`,
-		Example: "  drover notify test ops",
+		Example: "  " + program + " notify test ops",
 		Args:    cobra.NoArgs,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}

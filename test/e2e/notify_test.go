@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/drover-dev/drover/internal/testutil/plane"
 )
@@ -76,4 +77,65 @@ func TestFailureNotificationSurvivesACrash(t *testing.T) {
 	expect(accepted, "job default/backup failed", "BackoffLimitExceeded", "exited with code 3", "disk is full")
 	runJob("true")
 	expect(accepted, "job default/backup recovered")
+}
+
+func TestNotificationsOfEveryEventAndWorkloadType(t *testing.T) {
+	inTurn(t)
+	// Each workload has its own target, so that their messages are not combined into a summary.
+	messages, targets := map[string]chan string{}, "targets:\n"
+	for _, name := range []string{"cron", "volcano", "volcano-cron", "flow", "job"} {
+		received := make(chan string, 1000)
+		server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			body, _ := io.ReadAll(r.Body)
+			received <- string(body)
+		}))
+		defer server.Close()
+		messages[name] = received
+		targets += "  " + name + ": {logLines: 5, url: '" + server.URL + "'}\n"
+	}
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "notify.yaml"), []byte(targets), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	p := plane.Start(t, plane.Options{Dir: dir, Args: []string{"--controllers=*,-cronjob,-cronvcjob"}})
+	run := func(args ...string) {
+		t.Helper()
+		if out, err := plane.Command(t, append([]string{"--data-dir", dir}, args...)...).CombinedOutput(); err != nil {
+			t.Fatalf("drover %q: %v: %s", args, err, out)
+		}
+	}
+	expect := func(target string, fragments ...string) {
+		t.Helper()
+		ctx, cancel := context.WithTimeout(t.Context(), outcomeLimit)
+		defer cancel()
+		got := ""
+		for _, want := range fragments {
+			for !strings.Contains(got, want) {
+				select {
+				case message := <-messages[target]:
+					got += message + "\n"
+				case <-ctx.Done():
+					t.Fatalf("target %s received no message with %q:\n%s\n%s", target, want, got, p.Output())
+				}
+			}
+		}
+	}
+	run("apply", "-f", "testdata/notify/workloads.yaml")
+	severalScheduledTimes := time.After(3 * time.Second)
+	expect("volcano", "vcjob default/train failed", "exited with code 4", "loss is NaN")
+	expect("flow", "jobflow default/etl failed", "etl-load", "exited with code 5", "no such table")
+	run("kubectl", "wait", "job.batch/stuck", "--for=jsonpath={.status.ready}=1", "--timeout=2m")
+	run("kubectl", "patch", "job.batch/stuck", "-p", `{"spec":{"activeDeadlineSeconds":1}}`)
+	expect("job", "job default/stuck failed", "DeadlineExceeded", "exited with code", "waiting for a lock") // its pod is only in the run archive
+
+	<-severalScheduledTimes
+	p.Kill()
+	p = plane.Start(t, plane.Options{Dir: dir})
+	expect("cron", "cronjob default/slow", "has not finished after 1s", "did not start")
+	expect("volcano-cron", "cronvcjob default/slow", "has not finished after 1s", "did not start")
+
+	run("kubectl", "patch", "cronjob.batch/slow", "-p",
+		`{"spec":{"suspend":true,"jobTemplate":{"spec":{"template":{"spec":{"containers":[{"name":"c","command":["true"]}]}}}}}}`)
+	run("kubectl", "create", "job", "fixed", "--from", "cronjob.batch/slow")
+	expect("cron", "Job fixed succeeded")
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Command drover runs Kubernetes Jobs, CronJobs and Volcano Jobs on one machine, and talks to where they run.
+// Command drover runs a standalone cluster for Jobs, CronJobs and Volcano Jobs, and is the client for it and for other clusters.
 package main
 
 import (

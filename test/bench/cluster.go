@@ -169,7 +169,7 @@ func (c *cluster) startProfiles(ctx context.Context) {
 		return
 	}
 	cpu := fmt.Sprint("/debug/pprof/profile?seconds=", c.profileSeconds)
-	c.profiles.Go(func() error { 
+	c.profiles.Go(func() error {
 		base := "http://" + c.pprofAddress
 		return errors.Join(c.saveProfile(ctx, "controller", http.DefaultClient, base+cpu), c.saveProfile(ctx, "controller-heap", http.DefaultClient, base+"/debug/pprof/heap"))
 	})

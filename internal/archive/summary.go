@@ -43,7 +43,7 @@ func summarize(obj runtime.Object, deletedAt time.Time) Run {
 	case *batchv1.Job:
 		r = summarizeJob(o)
 	case *batch.Job:
-		r = summarizeVolcanoJob(o)
+		r = summarizeVolcanoJob(o, !deletedAt.IsZero())
 	case *flow.JobFlow:
 		r = summarizeFlow(o)
 	default:
@@ -80,8 +80,8 @@ func summarizeJob(j *batchv1.Job) Run {
 	return r
 }
 
-// summarizeVolcanoJob treats an Aborted Job as active, because it can be resumed.
-func summarizeVolcanoJob(j *batch.Job) Run {
+// summarizeVolcanoJob treats an Aborted Job as active until it is deleted, because it can be resumed.
+func summarizeVolcanoJob(j *batch.Job, deleted bool) Run {
 	var replicas int64
 	for i := range j.Spec.Tasks {
 		replicas += int64(j.Spec.Tasks[i].Replicas)
@@ -96,7 +96,7 @@ func summarizeVolcanoJob(j *batch.Job) Run {
 		r.Outcome = Succeeded
 	case state.Phase == batch.Terminated && state.Reason == vcjob.ReasonCommandIssued:
 		r.Outcome = Canceled
-	case state.Phase == batch.Terminated || state.Phase == batch.Failed:
+	case state.Phase == batch.Terminated, state.Phase == batch.Failed, deleted && vcjob.IsAbortedByPolicy(j):
 		r.Outcome = Failed
 	}
 	return r

@@ -62,9 +62,12 @@ func (ix *Index) fillFromHistory(d *Detail, ref Ref) bool {
 
 func actionsOf(w *Workload) []string {
 	actions := []string{}
+	job, isVolcanoJob := w.Object.(*batch.Job)
 	switch {
 	case w.Archived, w.Object.GetDeletionTimestamp() != nil, w.State == Succeeded:
 		return actions
+	case isVolcanoJob && job.Status.State.Phase == batch.Aborted:
+		actions = append(actions, "resume")
 	case w.State == Failed, w.State == Canceled:
 		return append(actions, "retry")
 	case w.Kind == workload.JobFlow:
@@ -73,7 +76,7 @@ func actionsOf(w *Workload) []string {
 	default:
 		actions = append(actions, "suspend")
 	}
-	if w.Kind == workload.VCJob {
+	if isVolcanoJob {
 		actions = append(actions, "cancel")
 	}
 	return actions

@@ -28,6 +28,7 @@ import (
 	"github.com/drover-dev/drover/internal/cli/clitest"
 	"github.com/drover-dev/drover/internal/core/cronjob"
 	"github.com/drover-dev/drover/internal/core/vcjob"
+	"github.com/drover-dev/drover/internal/query/workload"
 )
 
 var noon = clitest.Epoch.Add(12 * time.Hour) // of a Saturday
@@ -232,5 +233,19 @@ func TestRunsOfOneSecondAreOrderedByScheduledTime(t *testing.T) {
 	must(t, err)
 	if got, want := describeRuns(runs), "02:00 succeeded, 02:00 failed"; got != want {
 		t.Errorf("runs %q, want %q", got, want)
+	}
+}
+
+func TestAJobThatAPolicyAbortedIsAFailure(t *testing.T) {
+	for reason, want := range map[string]struct{ live, deleted State }{"PodFailed": {Failed, Failed}, "CommandIssued": {Suspended, Canceled}} {
+		j := &batch.Job{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "train", UID: "1", CreationTimestamp: metav1.NewTime(noon)}}
+		j.Status.State = batch.JobState{Phase: batch.Aborted, Reason: reason}
+		if w := Live(workload.Lookup(workload.VCJob), j); w.State != want.live || !slices.Contains(actionsOf(w), "resume") {
+			t.Errorf("%s: %s with actions %v, want %s with resume", reason, w.State, actionsOf(w), want.live)
+		}
+		runs, err := newIndex(t, fake.NewClientset(), j).Deleted(t.Context(), workload.VCJob, Filter{State: want.deleted})
+		if err != nil || len(runs) != 1 {
+			t.Errorf("%s: the archive has %d %s runs, want 1; error: %v", reason, len(runs), want.deleted, err)
+		}
 	}
 }

@@ -9,13 +9,18 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/archive"
+	"github.com/drover-dev/drover/internal/core/vcjob"
 	"github.com/drover-dev/drover/internal/query/workload"
 )
 
 // liveRun summarizes an object.
 func liveRun(kind *workload.Kind, o workload.Object) Run {
 	summary := kind.Summarize(o)
+	if j, ok := o.(*batch.Job); ok && vcjob.IsAbortedByPolicy(j) {
+		summary.Outcome, summary.Message = workload.Failed, j.Status.State.Message
+	}
 	r := Run{
 		Ref:   Ref{Kind: kind.Name, Namespace: o.GetNamespace(), Name: o.GetName(), UID: string(o.GetUID())},
 		State: stateOf(summary), Progress: summary.Done, Start: cmp.Or(summary.Started, o.GetCreationTimestamp().Time), Owner: ownerOf(o),

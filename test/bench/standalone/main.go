@@ -50,6 +50,7 @@ func main() {
 	flag.DurationVar(&b.idle, "idle", 20*time.Second, "how long the idle cluster is watched")
 	flag.StringVar(&b.profile, "profile", "", "write a CPU profile of the cluster, taken while the many Jobs run, to this file, and do nothing else")
 	flag.IntVar(&b.soak, "soak", 0, "only run this many Jobs under a history limit, and report resource use")
+	flag.IntVar(&b.soakRate, "soak-rate", 10, "Jobs per second of -soak; 0: as many as the cluster can run")
 	flag.IntVar(&b.rounds, "compare", 0, "only compare throughput with and without the run archive, in this many rounds")
 	flag.StringVar(&b.baseline, "baseline", "", "other drover binaries, separated by spaces, for -compare")
 	flag.Parse()
@@ -61,19 +62,20 @@ func main() {
 
 // bench is one measurement and what it is made with.
 type bench struct {
-	binary             string
-	starts             int
-	single, many, kept int
-	rest, idle         time.Duration
-	profile            string
-	soak, rounds       int
-	baseline           string
-	show               io.Writer // progress
+	binary                 string
+	starts                 int
+	single, many, kept     int
+	rest, idle             time.Duration
+	profile                string
+	soak, soakRate, rounds int
+	baseline               string
+	show                   io.Writer // progress
 
 	dir    string
 	cmd    *exec.Cmd
 	client kubernetes.Interface
 	owner  *batchv1.CronJob // of the Jobs; nil: none
+	pace   <-chan time.Time // one tick for each Job that may be created; nil: no limit
 	rows   [][2]string
 }
 
@@ -280,6 +282,9 @@ func (b *bench) runJobs(ctx context.Context, name string, n, atOnce int, took *[
 	for range min(atOnce, 16) {
 		go func() {
 			for name := range start {
+				if b.pace != nil {
+					<-b.pace
+				}
 				mu.Lock()
 				begun[name] = time.Now()
 				mu.Unlock()

@@ -31,6 +31,10 @@ func (b *bench) runSoak(ctx context.Context) (err error) {
 	}, metav1.CreateOptions{}); err != nil {
 		return err
 	}
+	// The API server and etcd keep the last minutes of changes. At full speed, the first tenth is over before those buffers are full.
+	if b.soakRate > 0 {
+		b.pace = time.Tick(time.Second / time.Duration(b.soakRate))
+	}
 	for tenth := 1; tenth <= 10; tenth++ {
 		if err := b.runJobs(ctx, fmt.Sprint("soak", tenth), b.soak/10, 16, nil); err != nil {
 			return err

@@ -11,6 +11,7 @@ import (
 	"os"
 	"syscall"
 
+	"github.com/drover-dev/drover/internal/node/fstree"
 	"github.com/drover-dev/drover/internal/node/runtime"
 	"github.com/drover-dev/drover/internal/node/runtime/oci/supervisor"
 )
@@ -81,7 +82,7 @@ func (r *Runtime) remove(ctx context.Context, c *container) error {
 	if err := os.Remove(c.path(recordFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if err := os.RemoveAll(c.dir); err != nil {
+	if err := fstree.Remove(c.dir); err != nil {
 		return err
 	}
 	r.mu.Lock()

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 	"k8s.io/apimachinery/pkg/util/wait"
 
+	"github.com/drover-dev/drover/internal/node/fstree"
 	"github.com/drover-dev/drover/internal/node/runtime"
 	"github.com/drover-dev/drover/internal/node/runtime/oci/supervisor"
 )
@@ -138,7 +139,7 @@ func mountRunDir(dir string) error {
 			return fmt.Errorf("making %s a private mount: %w", run, err)
 		}
 	}
-	_ = os.RemoveAll(filepath.Join(dir, execDir)) // execs end with the process that started them, but may still be writing
+	_ = fstree.Remove(filepath.Join(dir, execDir)) // execs end with the process that started them, but may still be writing
 	for _, sub := range []string{stateDir, sandboxesDir, execDir} {
 		if err := os.MkdirAll(filepath.Join(dir, sub), 0o700); err != nil {
 			return err

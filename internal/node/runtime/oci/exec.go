@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-dev/drover/internal/node/fstree"
 	"github.com/drover-dev/drover/internal/node/runtime"
 	"github.com/drover-dev/drover/internal/node/runtime/oci/supervisor"
 )
@@ -47,7 +48,7 @@ func (r *Runtime) exec(ctx context.Context, id string, e runtime.Exec) (int, err
 	if err != nil {
 		return 0, err
 	}
-	defer func() { _ = os.RemoveAll(dir) }()
+	defer func() { _ = fstree.Remove(dir) }()
 	spec := c.Spec
 	spec.Args, spec.Env, spec.Dir, spec.TTY = e.Args, execEnv(spec.Env, e), cmp.Or(e.Dir, spec.Dir), e.TTY
 	if err := cmp.Or(

@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/drover-dev/drover/internal/node/fstree"
 )
 
 // readContainers returns the containers in dir, and the directories that an interrupted start or removal left without a record.
@@ -41,8 +43,8 @@ func (r *Runtime) recoverContainers(ctx context.Context) error {
 		return err
 	}
 	for _, path := range incomplete {
-		if err := os.RemoveAll(path); err != nil {
-			return err
+		if err := fstree.Remove(path); err != nil {
+			r.log.Warn("Cannot remove a leftover container directory", "err", err)
 		}
 	}
 	for _, c := range containers {

@@ -30,8 +30,7 @@ func TestContainerFollowsItsSpec(t *testing.T) {
 		{runtime.Spec{Env: []string{"A=b"}, Dir: "/new/dir", Hostname: "pod"}, "echo $$ $A $PWD $(hostname); printf end", "1 b /new/dir pod\nend"},
 		{runtime.Spec{}, "find /data; touch /data/written", "/data\n/data/replaced\n/data/replaced/new\n"},
 		{runtime.Spec{}, "ls /data /proc/self/fd | xargs", "/data: replaced /proc/self/fd: 0 1 2 3\n"},
-		// Signals 4 to 28 are not ignored. The others can be inherited from nohup, a background job or make.
-		{runtime.Spec{}, "grep -E 'SigIgn|CapEff' /proc/self/status | grep -c -E '00000000a80425fb|SigIgn.*000000[0-7]$'; ls /sys/firmware", "2\n"},
+		{runtime.Spec{}, "grep CapEff /proc/self/status; ls /sys/firmware", "CapEff:\t00000000a80425fb\n"},
 		{runtime.Spec{ReadOnlyRoot: true}, "! touch /x", "touch: /x: Read-only file system\n"},
 		{
 			runtime.Spec{DropCapabilities: []string{"ALL"}, AddCapabilities: []string{"CHOWN"}, NoNewPrivs: true, Seccomp: runtime.SeccompDefault},
@@ -259,5 +258,39 @@ func TestMissingProgramNamesTheInstallCommand(t *testing.T) {
 	t.Setenv(ProgramEnv, "")
 	if _, err := New(Config{Dir: t.TempDir()}); err == nil || !strings.Contains(err.Error(), "apt-get install crun") {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestIgnoredSignalsAreNotInherited(t *testing.T) {
+	f := newFixture(t)
+	const want = "SigBlk:\t0000000000000000\nSigIgn:\t0000000000000000\n"
+	spec := f.spec(runtime.Spec{}, "")
+	spec.Args = []string{"grep", "-E", "^Sig(Blk|Ign)", "/proc/self/status"} // a shell would ignore SIGQUIT itself
+	_, err := f.Start(t.Context(), spec)
+	f.check(err)
+	f.expectExit(spec.ID, 0, want)
+
+	var out bytes.Buffer
+	_, err = f.Exec(t.Context(), f.launch(runtime.Spec{}, "sleep 1000"), runtime.Exec{Args: spec.Args, Stdout: &out})
+	if err != nil || out.String() != want {
+		t.Errorf("exec: got %q, %v, want %q", &out, err, want)
+	}
+}
+
+func TestRemoveKeepsMountedAndLinkedFiles(t *testing.T) {
+	f := newFixture(t)
+	volume := t.TempDir()
+	id := f.launch(runtime.Spec{Mounts: []runtime.Mount{{Source: volume, Target: "/v"}}}, "touch /v/kept && ln -s '"+volume+"' /to-host")
+	f.expectExit(id, 0, "")
+	target := f.lookup(id).path("mounted")
+	f.check(os.Mkdir(target, 0o700))
+	f.check(syscall.Mount(volume, target, "", syscall.MS_BIND, ""))
+	if err := f.Remove(t.Context(), id); !errors.Is(err, syscall.EBUSY) {
+		t.Errorf("removing a container with a mount in its directory: %v, want EBUSY", err)
+	}
+	f.check(unmount(target))
+	f.check(f.Remove(t.Context(), id))
+	if !exists(filepath.Join(volume, "kept")) {
+		t.Error("the file in the volume was deleted")
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-dev/drover/internal/node/fstree"
 	"github.com/drover-dev/drover/internal/node/runtime"
 	"github.com/drover-dev/drover/internal/node/runtime/oci/supervisor"
 )
@@ -133,7 +134,7 @@ func removeSandboxDir(dir string) error {
 	if err := unmount(dir); err != nil {
 		return err
 	}
-	return os.RemoveAll(dir)
+	return fstree.Remove(dir)
 }
 
 func (r *Runtime) lockSandbox(id string) (unlock func()) {

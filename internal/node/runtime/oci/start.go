@@ -20,6 +20,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-dev/drover/internal/node/fstree"
 	"github.com/drover-dev/drover/internal/node/runtime"
 	"github.com/drover-dev/drover/internal/node/runtime/oci/supervisor"
 )
@@ -75,22 +76,35 @@ func (r *Runtime) start(ctx context.Context, rec record, shared sandbox) (*conta
 		return nil, err
 	}
 	if err := r.writeBundle(c, shared); err != nil {
-		return nil, errors.Join(err, os.RemoveAll(c.dir))
+		return nil, errors.Join(err, fstree.Remove(c.dir))
 	}
-	pid, err := c.startSupervisor()
+	cmd, err := c.startSupervisor()
 	if err != nil {
-		return nil, errors.Join(err, os.RemoveAll(c.dir))
+		return nil, errors.Join(err, fstree.Remove(c.dir))
 	}
-	r.watchers.Go(func() { r.watch(c) })
-	r.cgroups.adopt(pid)
-	timeout := time.AfterFunc(startTimeout, func() { _ = unix.Kill(-pid, unix.SIGKILL) })
-	<-c.started
-	timeout.Stop()
+	r.awaitStart(c, cmd)
 	if err := startError(c.Program, c.lastState()); err != nil {
 		return nil, errors.Join(err, r.remove(context.WithoutCancel(ctx), c))
 	}
 	r.add(c)
 	return c, nil
+}
+
+// awaitStart waits until the command runs or cannot run. The supervisor is reaped only afterwards, so its PID cannot be reused here.
+func (r *Runtime) awaitStart(c *container, cmd *exec.Cmd) {
+	r.watchers.Go(func() { r.watch(c) })
+	r.cgroups.adopt(cmd.Process.Pid)
+	select {
+	case <-c.started:
+	case <-time.After(startTimeout):
+		_ = unix.Kill(-cmd.Process.Pid, unix.SIGKILL)
+		<-c.started
+	}
+	// Not waited for by Close, because the supervisor may outlive the Runtime. Waiting for done first saves a thread.
+	go func() {
+		<-c.done
+		_ = cmd.Wait()
+	}()
 }
 
 // writeBundle fills the container's directory.
@@ -151,36 +165,31 @@ func (r *Runtime) prepareOverlay(c *container) (string, error) {
 
 // startSupervisor starts the supervisor and opens c.notify. The supervisor inherits its FIFOs already open, so that a later Runtime
 // sees it as running from its first instruction.
-func (c *container) startSupervisor() (pid int, err error) {
+func (c *container) startSupervisor() (*exec.Cmd, error) {
 	cmd := supervisorCommand(c.dir, c.Spec.ID)
 	cmd.SysProcAttr.Cloneflags = unix.CLONE_NEWNS
 	for _, name := range []string{notifyFIFO, controlFIFO} {
 		f, err := os.OpenFile(c.path(name), os.O_RDWR, 0)
 		if err != nil {
-			return 0, err
+			return nil, err
 		}
 		defer closeQuietly(f)
 		cmd.ExtraFiles = append(cmd.ExtraFiles, f)
 	}
 	image, err := lockImage(c.Spec.ImageLock)
 	if err != nil {
-		return 0, fmt.Errorf("locking the image, which may have been removed: %w", err)
+		return nil, fmt.Errorf("locking the image, which may have been removed: %w", err)
 	}
 	defer closeQuietly(image)
 	cmd.ExtraFiles = append(cmd.ExtraFiles, image)
 	if c.notify, err = os.OpenFile(c.path(notifyFIFO), os.O_RDONLY|unix.O_NONBLOCK, 0); err != nil {
-		return 0, err
+		return nil, err
 	}
 	if err := cmd.Start(); err != nil {
 		closeQuietly(c.notify)
-		return 0, fmt.Errorf("starting the supervisor: %w", err)
+		return nil, fmt.Errorf("starting the supervisor: %w", err)
 	}
-	// Not waited for by Close, because the supervisor may outlive the Runtime. Waiting for done first saves a thread.
-	go func() {
-		<-c.done
-		_ = cmd.Wait()
-	}()
-	return cmd.Process.Pid, nil
+	return cmd, nil
 }
 
 // lockImage takes the shared lock that keeps the image store from removing an image. Without a path it returns a placeholder.

@@ -14,7 +14,7 @@ import (
 )
 
 // launch has the runtime start the command. The runtime then exits, and the command becomes the supervisor's child.
-func launch(cfg *Config, s *streams) (*os.Process, error) {
+func launch(cfg *Config, s *streams) (*command, error) {
 	if err := becomeSubreaper(); err != nil {
 		return nil, err
 	}
@@ -56,7 +56,7 @@ func launch(cfg *Config, s *streams) (*os.Process, error) {
 	if err != nil || pid <= 1 {
 		return nil, fmt.Errorf("the runtime reported the invalid process ID %q", text)
 	}
-	return os.FindProcess(pid)
+	return &command{pid: pid}, nil
 }
 
 // runtimeError returns the runtime's own explanation of err, from its log or its standard error.
@@ -92,33 +92,11 @@ func run(args []string, stdio [3]int, newSession bool) error {
 	if err != nil {
 		return fmt.Errorf("running %s: %w", args[0], err)
 	}
-	switch _, status := wait(pid); {
+	switch status := reap(pid); {
 	case status.Signaled():
 		return fmt.Errorf("%s: signal: %s", args[0], status.Signal())
 	case status.ExitStatus() != 0:
 		return fmt.Errorf("%s: exit status %d", args[0], status.ExitStatus())
 	}
 	return nil
-}
-
-// reapUntil reaps children, adopted ones included, until pid has exited.
-func reapUntil(pid int) syscall.WaitStatus {
-	for {
-		if exited, status := wait(-1); exited == pid {
-			return status
-		}
-	}
-}
-
-func wait(pid int) (int, syscall.WaitStatus) {
-	for {
-		var status syscall.WaitStatus
-		exited, err := syscall.Wait4(pid, &status, 0, nil)
-		if err == nil {
-			return exited, status
-		}
-		if !errors.Is(err, syscall.EINTR) {
-			syscall.Exit(1) // the exit code is unknown, so the container must be reported as lost
-		}
-	}
 }

@@ -66,6 +66,7 @@ func supervise() error {
 	if err := publish(state); err != nil {
 		return err
 	}
+	resetSignals() // init functions stay on one thread
 	process, err := launch(&cfg, streams)
 	if err != nil {
 		deleteContainer(&cfg)
@@ -75,10 +76,15 @@ func supervise() error {
 	ignoreSignals(syscall.SIGHUP, syscall.SIGINT, syscall.SIGTERM, syscall.SIGPIPE)
 	streams.start()
 	go serveControl(process, streams)
-	state.Phase, state.PID = Running, process.Pid
+	state.Phase, state.PID = Running, process.pid
 	_ = publish(state) // the command runs, and must be supervised regardless
 
-	status := reapUntil(process.Pid)
+	process.awaitExit()
+	if cfg.SharedPID {
+		// The kernel kills the remaining processes only when the first process of a PID namespace exits.
+		process.killGroup()
+	}
+	status := process.release()
 	state.Phase, state.FinishedAt, state.Code = Exited, time.Now(), status.ExitStatus()
 	if status.Signaled() {
 		state.Signal = int(status.Signal())
@@ -86,8 +92,6 @@ func supervise() error {
 	}
 	state.OOMKilled = state.Code != 0 && oomKilled(cfg.OOMFile)
 	if cfg.SharedPID {
-		// The kernel kills the remaining processes only when the first process of a PID namespace exits.
-		_ = syscall.Kill(-process.Pid, syscall.SIGKILL)
 		deleteContainer(&cfg)
 	} else {
 		defer deleteContainer(&cfg)
@@ -116,23 +120,20 @@ func mountRoot(options string) error {
 }
 
 // serveControl executes requests. It kills the command when the last writer closes the pipe, which happens only to an exec.
-func serveControl(process *os.Process, streams *streams) {
+func serveControl(process *command, streams *streams) {
 	for lines := bufio.NewScanner(pollable(controlFD)); lines.Scan(); {
 		var r Request
 		switch err := json.Unmarshal(lines.Bytes(), &r); {
 		case err != nil:
 		case r.Signal != 0:
-			_ = process.Signal(syscall.Signal(r.Signal)) // it may have exited
+			process.signal(syscall.Signal(r.Signal))
 		case r.CloseStdin:
 			streams.closeStdin()
 		case r.Rows != 0 || r.Columns != 0:
 			streams.resize(r.Rows, r.Columns)
 		}
 	}
-	// If Kill succeeds, the process had not been reaped, so the group was its own.
-	if group, err := syscall.Getpgid(process.Pid); process.Kill() == nil && err == nil && group > 1 {
-		_ = syscall.Kill(-group, syscall.SIGKILL)
-	}
+	process.killGroup()
 }
 
 func oomKilled(file string) bool {

@@ -21,11 +21,56 @@ func becomeSubreaper() error {
 	return nil
 }
 
+// signalAction is the kernel's struct sigaction. Its first word is the handler, and its zero value is the default action.
+type signalAction [4]uintptr
+
+const (
+	sigIgn     = 1
+	sigsetSize = 8 // bytes
+	lastSignal = 64
+)
+
+// sigaction returns the action for sig, and replaces it unless action is nil.
+func sigaction(sig syscall.Signal, action *signalAction) (old signalAction) {
+	_, _, _ = syscall.RawSyscall6(syscall.SYS_RT_SIGACTION, uintptr(sig), uintptr(unsafe.Pointer(action)), uintptr(unsafe.Pointer(&old)), sigsetSize, 0, 0)
+	return old
+}
+
 func ignoreSignals(signals ...syscall.Signal) {
-	const sigIgn, maskSize = 1, 8
-	action := [4]uintptr{sigIgn} // struct sigaction
 	for _, sig := range signals {
-		_, _, _ = syscall.RawSyscall6(syscall.SYS_RT_SIGACTION, uintptr(sig), uintptr(unsafe.Pointer(&action)), 0, maskSize, 0, 0)
+		sigaction(sig, &signalAction{sigIgn})
+	}
+}
+
+// resetSignals keeps the calling thread's children from inheriting the signals that Drover's parent, such as nohup, ignored or blocked.
+func resetSignals() {
+	for sig := syscall.Signal(1); sig <= lastSignal; sig++ {
+		if sigaction(sig, nil)[0] == sigIgn {
+			sigaction(sig, &signalAction{})
+		}
+	}
+	const sigSetMask = 2
+	var none uint64
+	_, _, _ = syscall.RawSyscall6(syscall.SYS_RT_SIGPROCMASK, sigSetMask, uintptr(unsafe.Pointer(&none)), 0, sigsetSize, 0, 0)
+}
+
+// waitExited returns the PID of a child that has exited, without reaping it.
+func waitExited() int {
+	const anyChild = 0
+	var info struct { // siginfo_t
+		_   [3]int32
+		_   [0]uintptr // aligns the union
+		pid int32
+		_   [112]byte
+	}
+	for {
+		_, _, errno := syscall.Syscall6(syscall.SYS_WAITID, anyChild, 0, uintptr(unsafe.Pointer(&info)), syscall.WEXITED|syscall.WNOWAIT, 0, 0)
+		if errno == 0 {
+			return int(info.pid)
+		}
+		if errno != syscall.EINTR {
+			syscall.Exit(1) // the exit code is unknown, so the container must be reported as lost
+		}
 	}
 }
 

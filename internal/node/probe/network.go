@@ -13,6 +13,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
@@ -57,7 +58,11 @@ func (t Target) probeGRPC(ctx context.Context, action *corev1.GRPCAction, timeou
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	address := net.JoinHostPort(t.PodIP, strconv.Itoa(int(action.Port)))
-	conn, err := grpc.NewClient("passthrough:///"+address, grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithUserAgent("kube-probe"),
+	security := insecure.NewCredentials()
+	if ptr.Deref(action.Mode, corev1.GRPCProbeModePlaintext) == corev1.GRPCProbeModeTLS {
+		security = credentials.NewTLS(&tls.Config{InsecureSkipVerify: true}) //nolint:gosec // the API defines this mode as unverified
+	}
+	conn, err := grpc.NewClient("passthrough:///"+address, grpc.WithTransportCredentials(security), grpc.WithUserAgent("kube-probe"),
 		grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) { return t.dial(ctx, "tcp", address) }))
 	if err != nil {
 		return outcome{}, err

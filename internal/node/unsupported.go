@@ -24,7 +24,6 @@ func (n *Node) reportIgnoredFields(pod *corev1.Pod, runtimeName string, knownCla
 	f.add("spec.runtimeClassName", !knownClass)
 	f.add("spec.shareProcessNamespace", f.host && isTrue(spec.ShareProcessNamespace))
 	f.add("spec.hostUsers: false", !ptr.Deref(spec.HostUsers, true))
-	f.add("spec.dnsPolicy", !f.host && spec.HostNetwork && spec.DNSPolicy == corev1.DNSClusterFirstWithHostNet)
 	if sc := spec.SecurityContext; sc != nil {
 		const path = "spec.securityContext"
 		f.add(path+".sysctls", f.host && len(sc.Sysctls) > 0)
@@ -37,6 +36,24 @@ func (n *Node) reportIgnoredFields(pod *corev1.Pod, runtimeName string, knownCla
 		f.addContainer(spec, c)
 	}
 	f.report(n.events, pod, runtimeName)
+	if message := clusterDNSWarning(spec, runtimeName, n.cfg.Runtime); message != "" {
+		n.events.pod(pod, corev1.EventTypeWarning, "NotSupported", message)
+	}
+}
+
+// clusterDNSWarning returns the warning for a pod that asks for cluster DNS from the machine's network, or "". Host pods in a host
+// cluster get none, because their hosts files name the Services.
+func clusterDNSWarning(spec *corev1.PodSpec, podRuntime, defaultRuntime string) string {
+	const problem = "spec.dnsPolicy ClusterFirstWithHostNet has no effect: " +
+		"a pod on the machine's network cannot reach cluster DNS, cluster IPs or pod IPs. Connect through a NodePort Service, or "
+	switch {
+	case spec.DNSPolicy != corev1.DNSClusterFirstWithHostNet:
+	case podRuntime == runtime.OCI && spec.HostNetwork:
+		return problem + "remove spec.hostNetwork"
+	case podRuntime == runtime.Host && defaultRuntime == runtime.OCI:
+		return problem + "use runtimeClassName: oci without spec.hostNetwork"
+	}
+	return ""
 }
 
 // ignoredFields collects field paths.

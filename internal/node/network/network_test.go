@@ -292,3 +292,36 @@ func TestUnusedNetworkDoesNothing(t *testing.T) {
 		t.Errorf("directory: %v, requests: %v", err, c.client.Actions())
 	}
 }
+
+func TestHostPortListensOnItsHostIP(t *testing.T) {
+	c, host := newCluster(t), peer{t: t}
+	c.addPod("a",
+		corev1.ContainerPort{HostIP: "0.0.0.0", HostPort: 7200, ContainerPort: 8080},
+		corev1.ContainerPort{HostIP: "0.0.0.0", HostPort: 7200, ContainerPort: 8080, Protocol: corev1.ProtocolUDP},
+	).serve(":8080", "a")
+	host.expect(outsideIP+":7200", "a to 10.244.0.1")
+}
+
+func TestBusyNodePortOpensOnceItIsFree(t *testing.T) {
+	busy, err := net.Listen("tcp", "127.0.0.1:30081")
+	must(t, err)
+	defer busy.Close()
+	c, host := newCluster(t), peer{t: t}
+	c.addService("app", corev1.ServiceSpec{ClusterIP: "10.96.0.5", Type: corev1.ServiceTypeLoadBalancer, Ports: []corev1.ServicePort{
+		{Name: "tcp", Port: 80, NodePort: 30081}, {Name: "udp", Port: 80, NodePort: 30081, Protocol: corev1.ProtocolUDP},
+	}})
+	pod := c.addPod("a")
+	pod.serve(":8080", "a")
+	c.setEndpoints("app", pod.IP)
+	pod.expect("10.96.0.5:80", "a to ")
+	must(t, busy.Close())
+	host.expect("127.0.0.1:30081", "a to 10.244.0.1")
+}
+
+func TestServiceEndpointOutsideTheCluster(t *testing.T) {
+	c, host := newCluster(t), peer{t: t}
+	c.addService("app", corev1.ServiceSpec{ClusterIP: "10.96.0.5"})
+	host.serve(outsideIP+":8080", "outside")
+	c.setEndpoints("app", outsideIP)
+	c.addPod("a").expect("10.96.0.5:80", "outside to ")
+}

@@ -671,9 +671,13 @@ func TestPlacesForMounts(t *testing.T) {
 		return entries
 	}
 
+	onRoot := "/ /etc /etc/passwd"
+	if mounted, _ := mountinfo.Mounted("/run"); !mounted { // systemd mounts a tmpfs there
+		onRoot += " /run"
+	}
 	for i, place := range places {
 		id := fmt.Sprintf("host%d", i)
-		script := "cat " + place + "/file; stat -c %d / /run /etc /etc/passwd | sort -u | wc -l; stat -c '%u %g %a' /run"
+		script := "cat " + place + "/file; stat -c %d " + onRoot + " | sort -u | wc -l; stat -c '%u %g %a' /run"
 		info, err := os.Stat("/run")
 		if err != nil {
 			t.Fatal(err)

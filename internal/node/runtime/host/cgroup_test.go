@@ -187,3 +187,20 @@ func TestRealVersion2(t *testing.T) {
 		t.Errorf("the spawner is not in the inits' cgroup: %q, %v", b, err)
 	}
 }
+
+func TestUserUnitCreatesCgroupsNextToItsOwn(t *testing.T) {
+	root := t.TempDir()
+	const own = "/app.slice/drover.service"
+	if err := os.MkdirAll(root+own, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	if got := delegatedBase(root, own); got != root+own {
+		t.Errorf("without access to the slice: %s, want the unit's cgroup", got)
+	}
+	if err := os.WriteFile(root+"/app.slice/cgroup.procs", nil, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	if got := delegatedBase(root, own); got != root+"/app.slice" {
+		t.Errorf("with access to the slice: %s, want the slice", got)
+	}
+}

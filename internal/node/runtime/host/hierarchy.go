@@ -78,6 +78,10 @@ func makeCgroup(dir string) error {
 		return err
 	}
 	// The directory may exist in a hierarchy that is read-only or belongs to another user.
+	return checkWritable(dir)
+}
+
+func checkWritable(dir string) error {
 	return unix.Access(filepath.Join(dir, cgroups.CgroupProcesses), unix.W_OK)
 }
 
@@ -98,11 +102,21 @@ func (h *hierarchies) useV1(m hostMount, parent string) {
 	}
 }
 
-// useV2 creates the parent at the root of the hierarchy or, for an unprivileged user, below this process's delegated cgroup.
+// delegatedBase returns the cgroup in which an unprivileged process in the cgroup own creates its parent. A cgroup with processes cannot
+// enable controllers for its children, so the one above is preferred. It is writable under systemd's user manager.
+func delegatedBase(mountPoint, own string) string {
+	if above := filepath.Join(mountPoint, filepath.Dir(own)); checkWritable(above) == nil {
+		return above
+	}
+	return filepath.Join(mountPoint, own)
+}
+
+// useV2 creates the parent at the root of the hierarchy or, for an unprivileged user, in a delegated cgroup.
 func (h *hierarchies) useV2(mountPoint, parent string, privileged bool) {
 	dir := filepath.Join(mountPoint, parent)
+	privileged = privileged && checkWritable(mountPoint) == nil // root of a user namespace is not
 	if own, err := cgroups.ParseCgroupFile("/proc/self/cgroup"); err == nil && !privileged && !filepath.IsAbs(parent) {
-		dir = filepath.Join(mountPoint, own[""], parent)
+		dir = filepath.Join(delegatedBase(mountPoint, own[""]), parent)
 	}
 	inits := filepath.Join(dir, initsCgroup)
 	err := makeCgroup(inits)

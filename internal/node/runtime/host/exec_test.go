@@ -348,7 +348,7 @@ func TestContainerOnATerminal(t *testing.T) {
 		t := w.t
 		w.start(w.shell("a", "test -t 0 && test -t 1 && test -t 2 && echo terminal; read line; "+
 			"until [ \"$(stty size)\" = '33 77' ]; do sleep 0.01; done; stty size; cat; exit 4", func(s *runtime.Spec) { s.Stdin, s.TTY = true, true }))
-		w.awaitLog("a", "terminal")
+		w.awaitLog("a", "terminal\r\n")
 		if err := w.Resize("a", runtime.WindowSize{Rows: 33, Columns: 77}); err != nil {
 			t.Fatal(err)
 		}
@@ -358,7 +358,7 @@ func TestContainerOnATerminal(t *testing.T) {
 		}
 		defer in.Close()
 		fmt.Fprintln(in, "x")
-		w.awaitLog("a", "33 77")
+		w.awaitLog("a", "33 77\r\n")
 		fmt.Fprintln(in, "to cat")
 		w.awaitLog("a", "to cat")
 		if err := w.CloseStdin("a"); err != nil {

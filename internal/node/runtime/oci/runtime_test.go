@@ -208,14 +208,16 @@ func TestKilledSupervisorLosesAndKillsItsContainer(t *testing.T) {
 	f := newFixture(t)
 	id := f.launch(runtime.Spec{}, "sleep 1000")
 	proc := fmt.Sprintf("/proc/%d/", f.lookup(id).status().PID)
-	status, err := os.ReadFile(proc + "status")
-	f.check(err)
-	_, rest, _ := strings.Cut(string(status), "PPid:")
 	var parent int
-	fmt.Sscan(rest, &parent)
-	if cwd, _ := os.Readlink(fmt.Sprintf("/proc/%d/cwd", parent)); cwd != f.lookup(id).dir {
-		t.Fatalf("the container's parent %d is not its supervisor", parent)
-	}
+	f.eventually("the supervisor has adopted the command", func() bool {
+		status, err := os.ReadFile(proc + "status")
+		f.check(err)
+		_, rest, _ := strings.Cut(string(status), "PPid:")
+		fmt.Sscan(rest, &parent)
+		cwd, _ := os.Readlink(fmt.Sprintf("/proc/%d/cwd", parent))
+		name, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", parent))
+		return cwd == f.lookup(id).dir && string(name) == "oci-supervisor\n"
+	})
 	f.check(syscall.Kill(parent, syscall.SIGKILL))
 	if got := f.wait(id); got.State != runtime.Lost || got.Exit != nil {
 		t.Errorf("state %s with exit %+v, want Lost", got.State, got.Exit)

@@ -84,6 +84,12 @@ func (r *Runtime) confineCommand(p *plan, rec *record) {
 		first++
 	}
 	c.Do("closing files", unix.SYS_CLOSE_RANGE, num(first), spawner.N(^uint32(0)), zero)
+	if p.execPipe != spawner.RegNone {
+		// The kernel releases a file that only this process holds when the exec is complete. An inherited write end could be
+		// released earlier, by the init.
+		c.Do("opening the exec pipe", unix.SYS_OPENAT, cwd, p.str("/proc/self/fd/3"), num(unix.O_WRONLY|unix.O_NONBLOCK|unix.O_CLOEXEC), zero).
+			Ignore(uintptr(unix.ENOENT)).Ignore(uintptr(unix.EACCES))
+	}
 	have := r.forkCapabilities(rec)
 	p.setCapabilities(c, have&^(1<<unix.CAP_SYS_PTRACE), have)
 }

@@ -26,7 +26,7 @@ type plan struct {
 	setup    spawner.Program
 	command  spawner.Program
 	after    spawner.Program
-	execPipe int // register of a pipe that the command holds open until its exec
+	execPipe int // register of the read end of a pipe whose write end the command holds until its exec
 	nextReg  int
 	free     []int // registers below nextReg that hold nothing any more
 }
@@ -151,8 +151,8 @@ func (p *plan) showCommandAsFirst() {
 	p.setup.Do(step, unix.SYS_PIPE2, spawner.Ptr(ends), num(unix.O_CLOEXEC))
 	p.setup.Load(step, ends, reader)
 	p.setup.Load(step, ends+4, writer)
-	p.execPipe = writer
-	p.close([]int{writer})
+	p.setup.Do(step, unix.SYS_CLOSE, regValue(writer)) // see confineCommand
+	p.execPipe = reader
 	p.after.Do(step, unix.SYS_READ, regValue(reader), spawner.Ptr(ends), num(1))
 	p.close([]int{reader})
 	p.after.Do(step, unix.SYS_OPENAT, cwd, p.str("/proc/2/environ"), num(unix.O_RDONLY|unix.O_CLOEXEC), zero).Save(reader)

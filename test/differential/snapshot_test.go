@@ -56,7 +56,18 @@ func (a *actor) snapshot(ctx context.Context) ([]string, error) {
 	lines = append(lines, a.record.everJobs(a.namespace)...)
 	lines = append(lines, n.podLines(pods.Items)...)
 	lines = append(lines, n.everLines(a.record.ever(a.namespace))...)
-	return append(lines, n.eventLines(events.Items)...), nil
+	return append(lines, n.eventLines(slices.DeleteFunc(events.Items, a.racesWithCronJobDeletion))...), nil
+}
+
+// racesWithCronJobDeletion reports whether e is a MissingJob event of a deleted CronJob. Jobs and CronJobs have separate watches, so
+// either controller may see the garbage collector delete a Job before it sees the deletion of its CronJob.
+func (a *actor) racesWithCronJobDeletion(e corev1.Event) bool {
+	if e.Reason != "MissingJob" {
+		return false
+	}
+	o, _, _ := a.record.crons.GetByKey(a.namespace + "/" + e.InvolvedObject.Name) // an informer's store returns no errors
+	current, exists := o.(*batchv1.CronJob)
+	return !exists || current.UID != e.InvolvedObject.UID || current.DeletionTimestamp != nil
 }
 
 // tolerance is how far apart two times may be that belong together. They are of whole seconds, and not always of one instant.

@@ -269,7 +269,7 @@ func (n *names) eventLines(events []corev1.Event) []string {
 	for _, e := range events {
 		text := fmt.Sprintf("event of %s on %s %s: %s %s %q", e.Source.Component, e.InvolvedObject.Kind, n.plain(e.InvolvedObject.Name), e.Type, e.Reason, n.plain(e.Message))
 		switch e.Reason {
-		case "FailedCreate", "UnexpectedJob", "JobAlreadyActive", "SawCompletedJob": // told again when somebody looks again, or tries again
+		case "FailedCreate", "UnexpectedJob", "JobAlreadyActive", "SawCompletedJob", "MissingJob": // repeated by every resync or retry
 			counts[text] = 1
 			continue
 		}

@@ -16,7 +16,6 @@ import (
 	"os"
 	"time"
 
-	"gopkg.in/natefinch/lumberjack.v2"
 	"k8s.io/client-go/rest"
 	"k8s.io/utils/clock"
 
@@ -29,9 +28,6 @@ const (
 	StopTimeout = 10 * time.Second
 	// planeShare is what of it is kept for the control plane, which stops last.
 	planeShare = 4 * time.Second
-
-	logMiB   = 16
-	logFiles = 3
 )
 
 // Config says how a plane runs.
@@ -212,7 +208,7 @@ func (r *run) run(ctx context.Context, parts Parts) (err error) {
 	for _, note := range r.dir.notes {
 		r.progress.Warn(note)
 	}
-	log := &lumberjack.Logger{Filename: r.dir.Log(), MaxSize: logMiB, MaxBackups: logFiles}
+	log := newLogFile(r.dir.Log())
 	defer func() { _ = log.Close() }() // last of all; nothing is buffered
 	if err := r.prepare(ctx, log); err != nil {
 		return err

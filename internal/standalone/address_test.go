@@ -27,10 +27,10 @@ func TestListen(t *testing.T) {
 	}{
 		"a free one the first time":                   {},
 		"the last one again":                          {last: freePort, want: freePort},
-		"another one if somebody has the last":        {last: takenPort, moved: true},
+		"another one if the last port is in use":      {last: takenPort, moved: true},
 		"the one that was asked for":                  {port: freePort, want: freePort},
 		"the one that was asked for, not the last":    {port: freePort, last: 1, want: freePort, moved: true},
-		"none if somebody has what was asked for":     {port: takenPort, last: freePort, err: "is in use by another process"},
+		"an error if the requested port is in use":    {port: takenPort, last: freePort, err: "is in use by another process"},
 		"none on an address that the machine has not": {ip: net.IPv4(192, 0, 2, 1), err: "this machine has no address 192.0.2.1"},
 	}
 	for name, tc := range cases {

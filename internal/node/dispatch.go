@@ -52,22 +52,35 @@ func (n *Node) dispatch(ctx context.Context, pod *corev1.Pod) (w *worker, finish
 	if w := n.workers[pod.UID]; w != nil {
 		return w, false
 	}
-	if end := n.finished[pod.UID]; end != nil {
-		if compareVersions(pod.ResourceVersion, end.ResourceVersion) < 0 {
-			// It is what the pod was before its worker wrote its end. Taking it on would run it again.
-			return nil, false
-		}
-		delete(n.finished, pod.UID)
-	}
 	if !podlife.IsTerminal(pod.Status.Phase) {
-		n.startWorkerLocked(ctx, pod)
+		if !n.hasEndedLocked(pod) {
+			n.startWorkerLocked(ctx, pod)
+		}
 		return nil, false
 	}
+	delete(n.finished, pod.UID)
 	if pod.DeletionTimestamp == nil || n.deleting[pod.UID] {
 		return nil, false
 	}
 	n.deleting[pod.UID] = true
 	return nil, true
+}
+
+// hasEndedLocked reports whether a pod has finished or was deleted since this version, which can be arbitrarily stale.
+// Its containers are then removed, so a new worker would run them again. A pod stays in n.finished until the cache shows
+// its end; reading both under n.mu leaves no gap between the two.
+func (n *Node) hasEndedLocked(pod *corev1.Pod) bool {
+	cached := n.cachedPod(pod)
+	return n.finished[pod.UID] != nil || cached == nil || podlife.IsTerminal(cached.Status.Phase)
+}
+
+// cachedPod returns the informer's current version of pod, or nil if it was deleted.
+func (n *Node) cachedPod(pod *corev1.Pod) *corev1.Pod {
+	obj, _, _ := n.informer.GetStore().GetByKey(podKey(pod)) // an informer's store returns no errors
+	if cached, ok := obj.(*corev1.Pod); ok && cached.UID == pod.UID {
+		return cached
+	}
+	return nil
 }
 
 // survive keeps a pod that nobody has thought of from taking the node down.
@@ -126,7 +139,7 @@ func (n *Node) startWorkerLocked(ctx context.Context, pod *corev1.Pod) {
 // afterWorker lets go of a worker that is done, and looks after what the informer has told of its pod meanwhile.
 func (n *Node) afterWorker(ctx context.Context, w *worker) {
 	w.mu.Lock()
-	pod, removed := w.currentLocked(), w.removed
+	pod := w.currentLocked()
 	w.mu.Unlock()
 	if _, domain := hostfiles.Name(pod, n.cfg.ClusterDomain); domain != "" {
 		n.tasks.Go(func() {
@@ -141,22 +154,17 @@ func (n *Node) afterWorker(ctx context.Context, w *worker) {
 	}
 	n.mu.Lock()
 	delete(n.workers, w.uid)
-	if !removed {
-		n.finished[w.uid] = pod
-	}
+	n.finished[w.uid] = pod
 	n.mu.Unlock()
 	if ctx.Err() != nil {
 		return
 	}
-	obj, exists, err := n.informer.GetStore().GetByKey(podKey(pod))
-	switch {
-	case err != nil:
-	case !exists || obj.(*corev1.Pod).UID != w.uid:
-		n.mu.Lock()
-		delete(n.finished, w.uid)
-		n.mu.Unlock()
-		n.removeLogs(pod)
-	default:
-		n.saw(ctx, obj)
+	if cached := n.cachedPod(pod); cached != nil {
+		n.saw(ctx, cached)
+		return
 	}
+	n.mu.Lock()
+	delete(n.finished, w.uid)
+	n.mu.Unlock()
+	n.removeLogs(pod)
 }

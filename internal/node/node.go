@@ -76,7 +76,7 @@ type Node struct {
 
 	mu       sync.Mutex
 	workers  map[types.UID]*worker
-	finished map[types.UID]*corev1.Pod // with final statuses that the informer may not have seen yet
+	finished map[types.UID]*corev1.Pod // ended pods that the cache does not yet show as finished or deleted
 	deleting map[types.UID]bool        // finished pods whose objects are being deleted
 	found    map[types.UID][]runtime.Status
 	node     *corev1.Node // as the API server has it

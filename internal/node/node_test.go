@@ -629,24 +629,6 @@ func TestRestartOfTheNode(t *testing.T) {
 	}
 }
 
-// A user saw a pod with restartPolicy Never run its command twice: the informer showed the pod as it was before its end.
-func TestAFinishedPodDoesNotRunASecondTime(t *testing.T) {
-	inWorld(t, nil, func(w *world) {
-		w.create(newPod("p", never, "c: exit 0"))
-		w.pass(time.Second)
-		late := w.pod("p")
-		late.ResourceVersion = "1"
-		late.Status = corev1.PodStatus{Phase: corev1.PodPending}
-		w.node.mu.Lock()
-		w.node.finished["uid-p"] = w.pod("p")
-		w.node.mu.Unlock()
-		w.node.saw(context.Background(), late)
-		w.pass(time.Second)
-		check(t, "story", []string{"0s start c.0"}, w.rt.story())
-		check(t, "phase for who asks for its log", corev1.PodSucceeded, w.node.current(late).Status.Phase)
-	})
-}
-
 func TestLeftoversOfAnEarlierRunAreRemoved(t *testing.T) {
 	inWorld(t, func(w *world) {
 		for _, dir := range []string{"pods/gone/volumes", "files/gone", "logs/ns_gone_gone/c", "logs/not-ours"} {

@@ -109,7 +109,7 @@ func (n *Node) current(pod *corev1.Pod) *corev1.Pod {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		return w.currentLocked()
-	case end != nil && compareVersions(pod.ResourceVersion, end.ResourceVersion) < 0:
+	case end != nil && !podlife.IsTerminal(pod.Status.Phase):
 		return end
 	}
 	return pod

@@ -300,8 +300,7 @@ func (n *Node) repeatDeletion(ctx context.Context, pod *corev1.Pod) {
 		return
 	case <-timer.C():
 	}
-	obj, exists, err := n.informer.GetStore().GetByKey(podKey(pod))
-	if err != nil || !exists || obj.(*corev1.Pod).UID != pod.UID {
+	if n.cachedPod(pod) == nil {
 		return
 	}
 	n.log.Info("Repeating the interrupted deletion of a pod", "pod", podKey(pod))

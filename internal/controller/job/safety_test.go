@@ -3,6 +3,7 @@
 package job
 
 import (
+	"math"
 	"strings"
 	"testing"
 	"time"
@@ -11,6 +12,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
+	"github.com/drover-dev/drover/internal/controller/reconciletest"
 	"github.com/drover-dev/drover/internal/core/job"
 	"github.com/drover-dev/drover/internal/testutil/simulate"
 )
@@ -167,4 +169,22 @@ func TestStatusIsWrittenOnTime(t *testing.T) {
 	s.turn("a success is counted within a second", func() { s.cluster.Finish(s.firstPod(), 0) })
 	s.after(time.Second)
 	s.want("active=1 ready=1 succeeded=1 failed=0")
+}
+
+func TestASyncOvertakenByCompletionCreatesNoPod(t *testing.T) {
+	s := newStory(t, Config{})
+	s.submit(withPods(1))
+	s.settle()
+	s.finishAll(0)
+	s.deliverPods(math.MaxInt)
+	s.work(1)
+	s.want(completeOnce)
+	s.deliverPods(math.MaxInt)
+	s.c.jobs = reconciletest.AfterNextRead(s.c.jobs, func() { s.deliverJobs(math.MaxInt) })
+	s.handle("job", s.jobCache.ListKeys()[0])
+	s.pass(time.Minute)
+	s.wantPodsEver(1)
+	if left := s.c.states.Keys(); len(left) > 0 {
+		t.Errorf("state is left for %v", left)
+	}
 }

@@ -111,15 +111,7 @@ const maxDeletedUIDs = 1 << 14
 
 func newJobStates() *jobStates { return &jobStates{deleted: lru.New(maxDeletedUIDs)} }
 
-// begin returns the state of a Job, or nil if the Job was deleted.
-func (s *jobStates) begin(uid types.UID) *jobState {
-	state, created := s.Ensure(uid, func() *jobState { return &jobState{unresolved: map[string]job.Creation{}} })
-	if created && s.isDeleted(uid) { // checked second, so that a concurrent markDeleted cannot leak the state
-		s.Delete(uid)
-		return nil
-	}
-	return state
-}
+func newJobState() *jobState { return &jobState{unresolved: map[string]job.Creation{}} }
 
 func (s *jobStates) markDeleted(uid types.UID) {
 	s.deleted.Add(uid, nil)

@@ -39,9 +39,13 @@ func (c *Controller) syncJob(ctx context.Context, key string) error {
 	if job.Finished(cached) != nil {
 		return nil // before creating state that no later event would drop
 	}
-	state := c.states.begin(cached.UID)
+	if c.states.isDeleted(cached.UID) {
+		return nil // the API server has said so, and the cache is behind
+	}
+	state, _ := c.states.EnsureCurrent(cached.UID, newJobState, c.jobs, cached)
 	if state == nil {
-		return nil // deleted meanwhile
+		c.queue.Add(key)
+		return nil
 	}
 	j := state.overlay.Newest(cached)
 	if job.Finished(j) != nil {

@@ -488,3 +488,15 @@ func TestDeletedJobsAreRecreatedWithBackoff(t *testing.T) {
 		t.Errorf("%d Jobs in 100 s, want 9", n)
 	}
 }
+
+func TestASyncOvertakenByDeletionCreatesNoJob(t *testing.T) {
+	w := newFlowWorld(t, flow.Flow{Name: "a"})
+	w.c.flows = reconciletest.AfterNextRead(w.c.flows, func() {
+		reconciletest.Must(t, w.c.flows.Delete(w.flow))
+		w.c.flowDeleted(w.flow)
+	})
+	reconciletest.Must(t, w.sync())
+	if left := w.c.states.Keys(); len(w.created)+len(left) > 0 {
+		t.Errorf("created Jobs %v and kept state for %v, want neither", w.created, left)
+	}
+}

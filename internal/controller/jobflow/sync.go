@@ -35,7 +35,11 @@ func (c *Controller) syncFlow(ctx context.Context, key string) error {
 		return nil
 	}
 	cached := o.(*flow.JobFlow)
-	state, _ := c.states.Ensure(cached.UID, newFlowState)
+	state, _ := c.states.EnsureCurrent(cached.UID, newFlowState, c.flows, cached)
+	if state == nil {
+		c.queue.Add(key)
+		return nil
+	}
 	s := &flowSync{c: c, key: key, state: state, flow: state.flow.Newest(cached)}
 	return s.run(ctx)
 }

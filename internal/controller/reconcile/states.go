@@ -7,6 +7,8 @@ import (
 	"maps"
 	"slices"
 	"sync"
+
+	"k8s.io/client-go/tools/cache"
 )
 
 // States holds what a controller remembers about each object between syncs, by UID or key. The zero value is
@@ -40,6 +42,19 @@ func (s *States[K, S]) Ensure(key K, create func() *S) (state *S, created bool) 
 	}
 	s.byKey[key] = state
 	return state, true
+}
+
+// EnsureCurrent is Ensure for a controller whose event handlers delete states. object is what the sync read from store.
+// If a handler has deleted the state since that read, the overlay went with it, and a sync of object would repeat
+// finished work. So a new state requires object to be current; otherwise state is nil and the caller must requeue.
+func (s *States[K, S]) EnsureCurrent(key K, create func() *S, store cache.Store, object any) (state *S, created bool) {
+	if state, created = s.Ensure(key, create); created {
+		if current, _, err := store.Get(object); err != nil || current != object {
+			s.Delete(key)
+			return nil, false
+		}
+	}
+	return state, created
 }
 
 // Delete forgets the state of key.

@@ -13,6 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
+	"github.com/drover-dev/drover/internal/controller/reconciletest"
 	"github.com/drover-dev/drover/internal/core/vcjob"
 )
 
@@ -100,5 +101,20 @@ func TestADenialWithoutAReasonIsReportedAndBackedOff(t *testing.T) {
 	w.launch(vcTask("t", 1))
 	if w.pass(time.Minute); api.calls > 6 || w.job().Status.State.Message != "denied by policy" {
 		t.Errorf("%d attempts in a minute; the Job is %s", api.calls, vcStatusLine(w.job()))
+	}
+}
+
+func TestASyncOvertakenByTerminationCreatesNothing(t *testing.T) {
+	w := newVCWorld(t, Config{})
+	w.launch(vcTask("t", 2))
+	w.c.jobs = reconciletest.AfterNextRead(w.c.jobs, func() {
+		w.command("stop", batch.TerminateJobAction)
+		w.settle()
+		w.kubelet()
+		w.pass(time.Minute)
+	})
+	w.handle("job", w.c.jobs.ListKeys()[0])
+	if pods := w.podNames(); w.phase() != batch.Terminated || len(pods) > 0 || w.groups() > 0 {
+		t.Errorf("the Job is %s with pods %v and %d PodGroups, want Terminated with none", w.phase(), pods, w.groups())
 	}
 }

@@ -36,13 +36,11 @@ func (c *Controller) syncJob(ctx context.Context, key string) error {
 		c.events.Event(cached, corev1.EventTypeWarning, vcjob.ReasonFailedCreate, fmt.Sprintf("The job exceeds the limit of %d pods", vcjob.MaxPods))
 		return nil
 	}
-	state, isNew := c.states.Ensure(cached.UID, newJobState)
-	defer func() {
-		// The delete handler may have run before the state existed.
-		if current, err := c.cachedJob(key); err == nil && (current == nil || current.UID != cached.UID) {
-			c.states.Delete(cached.UID)
-		}
-	}()
+	state, isNew := c.states.EnsureCurrent(cached.UID, newJobState, c.jobs, cached)
+	if state == nil {
+		c.queue.Add(key)
+		return nil
+	}
 	state.setCleanedUp("")
 	s := &jobSync{c: c, key: key, state: state, job: state.job.Newest(cached)}
 	if isNew {

@@ -511,9 +511,9 @@ func TestANewFlowWithoutTemplatesGetsAnEventAndNoStatus(t *testing.T) {
 
 func TestJobsInheritOptInsFromTheirTemplate(t *testing.T) {
 	all := templates("a")
-	all["a"].Annotations = map[string]string{vcjob.RespectMinimumKey: "true", "other": "x"}
+	all["a"].Annotations = map[string]string{vcjob.RespectMinimumKey: "true", "drover.dev/retain-failed-logs": "false", "other": "x"}
 	got := Decide(Observed{Flow: newFlow(flow.Flow{Name: "a"}), Templates: all}).Create[0].Annotations
-	if got[vcjob.RespectMinimumKey] != "true" || got["other"] != "" {
+	if got[vcjob.RespectMinimumKey] != "true" || got["drover.dev/retain-failed-logs"] != "false" || got["other"] != "" {
 		t.Errorf("annotations %v", got)
 	}
 }

@@ -36,7 +36,7 @@ func jobFor(f *flow.JobFlow, entry *flow.Flow, template *flow.JobTemplate) (*bat
 			labels[key] = value
 		}
 	}
-	for _, key := range vcjob.OptInKeys() {
+	for _, key := range vcjob.InheritedKeys() {
 		if value, set := template.Annotations[key]; set {
 			origin[key] = value
 		}

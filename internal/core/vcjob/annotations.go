@@ -20,19 +20,21 @@ const (
 // retainLogsKey set to "false" keeps the logs of a Job's pods out of the run archive, as for a batch/v1 Job.
 const retainLogsKey = "drover.dev/retain-failed-logs"
 
-// OptInKeys returns the keys of the opt-in annotations.
-func OptInKeys() []string { return []string{RespectMinimumKey, TTLWhenAbortedKey} }
+func optInKeys() []string { return []string{RespectMinimumKey, TTLWhenAbortedKey} }
+
+// InheritedKeys returns the annotations that a Job takes from its JobTemplate.
+func InheritedKeys() []string { return append(optInKeys(), retainLogsKey) }
 
 func optedIn(j *batch.Job, key string) bool { return j.Annotations[key] == "true" }
 
 // warnOfInvalidAnnotations emits an event for each unknown annotation and each invalid opt-in value.
 func (t *turn) warnOfInvalidAnnotations() {
-	for _, key := range OptInKeys() {
+	for _, key := range optInKeys() {
 		if value, set := t.job.Annotations[key]; set && value != "true" && value != "false" {
 			t.event(corev1.EventTypeWarning, ReasonInvalidAnnotation, `annotation %s is ignored: %q must be "true" or "false"`, key, value)
 		}
 	}
-	known := append(OptInKeys(), retainLogsKey,
+	known := append(InheritedKeys(),
 		"drover.dev/retry-of", "drover.dev/rerun-of", "drover.dev/respect-concurrency", // set by commands
 		"drover.dev/notify", "drover.dev/notify-after", // validated by the notifier
 	)

@@ -21,7 +21,7 @@ type archivedRuns struct{ dataDir string }
 
 // notifierArchive returns nil if recording is off.
 func notifierArchive(env *standalone.Env) notify.Archive {
-	if retention := env.Settings.ArchiveRetention; retention != nil && retention.Duration == 0 {
+	if env.Settings.ArchiveDisabled() {
 		return nil
 	}
 	return archivedRuns{string(env.Dir)}

@@ -16,6 +16,11 @@ type Settings struct {
 	ArchiveMaxBytes  int64            `json:"archiveMaxBytes,omitempty"`
 }
 
+// ArchiveDisabled reports whether recording runs is turned off.
+func (s Settings) ArchiveDisabled() bool {
+	return s.ArchiveRetention != nil && s.ArchiveRetention.Duration == 0
+}
+
 // In returns s with its unset fields taken from the data directory d. The runtime defaults to host.
 func (s Settings) In(d Dir) Settings {
 	var stored format

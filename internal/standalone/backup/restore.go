@@ -83,7 +83,7 @@ func completeArchive(ctx context.Context, staging string, format []byte, etcd Et
 	if err := json.Unmarshal(format, &settings); err != nil {
 		return fmt.Errorf("reading %s: %w", standalone.FormatFile, err)
 	}
-	if settings.ArchiveRetention != nil && settings.ArchiveRetention.Duration == 0 {
+	if settings.ArchiveDisabled() {
 		return nil
 	}
 	return etcd.Read(filepath.Join(staging, snapshotName), func(history recorder.Store) error { return recorder.CatchUp(ctx, staging, history) })

@@ -8,10 +8,14 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"time"
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 )
+
+// maxRepeatsPerSecond limits lines with one message. While etcd replays its log after a crash, it warns in a tight loop.
+const maxRepeatsPerSecond = 10
 
 // New returns a zap logger that writes to log. A library that ends the process through Fatal or Panic does not: fatal gets
 // the reason, and only the goroutine ends that could not go on.
@@ -19,7 +23,8 @@ import (
 // Levels keep their names, except that zap's info becomes one step finer than slog's: etcd has a line of it for everything
 // that it does.
 func New(log *slog.Logger, fatal func(error)) *zap.Logger {
-	return zap.New(core{handler: log.Handler()}, zap.WithFatalHook(fatalHook(fatal)), zap.WithPanicHook(fatalHook(fatal)))
+	sampled := zapcore.NewSamplerWithOptions(core{handler: log.Handler()}, time.Second, maxRepeatsPerSecond, 0)
+	return zap.New(sampled, zap.WithFatalHook(fatalHook(fatal)), zap.WithPanicHook(fatalHook(fatal)))
 }
 
 type fatalHook func(error)

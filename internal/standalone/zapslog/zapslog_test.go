@@ -9,6 +9,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/zap"
@@ -81,4 +82,18 @@ func TestFatalEndsTheGoroutineAndTellsWhy(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestRepeatsAreLimited(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var out bytes.Buffer
+		log := New(slog.New(slog.NewTextHandler(&out, nil)), nil)
+		for range 1000 {
+			log.Warn("retrying")
+		}
+		log.Warn("slow disk")
+		if got := out.String(); strings.Count(got, "retrying") != maxRepeatsPerSecond || !strings.Contains(got, "slow disk") {
+			t.Errorf("wrote:\n%s", got)
+		}
+	})
 }

@@ -289,6 +289,27 @@ func TestSnapshotOfAnOpenArchive(t *testing.T) {
 	}
 }
 
+func TestDamageIsReportedWithTheFix(t *testing.T) {
+	for name, intact := range map[string]int{"header": 0, "pages": 100} {
+		t.Run(name, func(t *testing.T) {
+			f, dataDir := newFixture(t), t.TempDir()
+			must(t, Snapshot(t.Context(), f.dataDir, Dir(dataDir)))
+			data, err := os.ReadFile(databasePath(dataDir))
+			must(t, err)
+			clear(data[intact:])
+			must(t, os.WriteFile(databasePath(dataDir), data, 0o600))
+			r := NewReader(dataDir)
+			defer r.Close()
+			_, err = r.Runs(t.Context(), Filter{})
+			for _, err := range []error{err, Snapshot(t.Context(), dataDir, t.TempDir())} {
+				if !strings.Contains(fmt.Sprint(err), `move "archive" out`) {
+					t.Errorf("got %v", err)
+				}
+			}
+		})
+	}
+}
+
 func TestNewerSchemaIsRejected(t *testing.T) {
 	f := newFixture(t)
 	_, err := f.w.db.Exec("PRAGMA user_version = 99")

@@ -70,7 +70,7 @@ func (r *Reader) eachRow(ctx context.Context, query string, args, dest []any, vi
 		return err
 	}
 	if err := eachRow(ctx, db, query, args, dest, visit); err != nil {
-		return fmt.Errorf("reading the run archive: %w", err)
+		return fmt.Errorf("reading the run archive: %w", adviseIfDamaged(err))
 	}
 	return nil
 }
@@ -113,7 +113,7 @@ func Snapshot(ctx context.Context, dataDir, destDir string) (err error) {
 		return err
 	}
 	if _, err := db.ExecContext(ctx, "VACUUM INTO ?", filepath.Join(destDir, filepath.Base(databasePath(dataDir)))); err != nil {
-		return fmt.Errorf("copying the run archive: %w", err)
+		return fmt.Errorf("copying the run archive: %w", adviseIfDamaged(err))
 	}
 	return nil
 }

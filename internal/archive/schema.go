@@ -5,11 +5,13 @@ package archive
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"net/url"
 	"path/filepath"
 
-	_ "modernc.org/sqlite" // the driver
+	"modernc.org/sqlite"
+	sqlite3 "modernc.org/sqlite/lib"
 )
 
 // migrations[n] takes the schema from version n to n+1. Append to the list; never edit a released entry.
@@ -74,9 +76,19 @@ func openDatabase(ctx context.Context, path, options string) (db *sql.DB, versio
 	}
 	if err != nil {
 		_ = db.Close() // nothing was written
-		return nil, 0, fmt.Errorf("opening the run archive %s: %w", path, err)
+		return nil, 0, fmt.Errorf("opening the run archive %s: %w", path, adviseIfDamaged(err))
 	}
 	return db, version, nil
+}
+
+// adviseIfDamaged adds the fix to an error that means a damaged database, and returns other errors unchanged.
+func adviseIfDamaged(err error) error {
+	if e, ok := errors.AsType[*sqlite.Error](err); ok {
+		if primary := e.Code() & 0xff; primary == sqlite3.SQLITE_CORRUPT || primary == sqlite3.SQLITE_NOTADB {
+			return fmt.Errorf(`%w; to start a new archive, stop the cluster and move "archive" out of the data directory`, err)
+		}
+	}
+	return err
 }
 
 // querier is a database or a transaction.

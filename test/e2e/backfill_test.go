@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
 	"k8s.io/client-go/kubernetes"
 
 	"github.com/drover-dev/drover/internal/testutil/plane"
@@ -46,7 +47,7 @@ func TestKillingTheClusterDuringABackfillRunsEachTimeOnce(t *testing.T) {
 	if out := cli.run("", "backfill", "report", "--wait"); !strings.Contains(out, "backfill 1: 200 succeeded") {
 		t.Errorf("progress: %s", out)
 	}
-	if got := ran(); !slices.Equal(got, want) {
-		t.Errorf("%d runs, want each of %d once: %v", len(got), runs, got)
+	if diff := cmp.Diff(want, ran()); diff != "" {
+		t.Errorf("scheduled times that ran (-want +got):\n%s", diff)
 	}
 }

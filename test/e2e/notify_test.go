@@ -139,3 +139,50 @@ func TestNotificationsOfEveryEventAndWorkloadType(t *testing.T) {
 	run("kubectl", "create", "job", "fixed", "--from", "cronjob.batch/slow")
 	expect("cron", "Job fixed succeeded")
 }
+
+func TestControllerNotifiesWithTheShippedPermissions(t *testing.T) {
+	inTurn(t)
+	var down atomic.Bool
+	var accepted, rejected lockedOutput
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		messages := &accepted
+		if down.Load() {
+			w.WriteHeader(http.StatusServiceUnavailable)
+			messages = &rejected
+		}
+		_, _ = messages.Write(body)
+	}))
+	defer server.Close()
+	targets := filepath.Join(t.TempDir(), "notify.yaml")
+	if err := os.WriteFile(targets, []byte("targets: {ops: {logLines: 5, url: '"+server.URL+"'}}"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	in := install(t, "base")
+	in.kubectl("apply", "-f", filepath.Join(in.deploy, "components", "notifications", "rbac.yaml"))
+	flags := []string{"--manage=marked", "--leader-elect=false", "--notify-config", targets}
+	r := in.startDrover(flags...)
+	runJob := func(script string) {
+		t.Helper()
+		cronCLI{t, in.p, "default"}.run("apiVersion: batch/v1\nkind: Job\nmetadata: {name: backup, annotations: {drover.dev/notify: ops}}\n"+
+			"spec: {managedBy: drover.dev/job-controller, backoffLimit: 0, template: {spec: {restartPolicy: Never, "+
+			"containers: [{name: c, image: busybox, command: [sh, -c, '"+script+"']}]}}}", "apply", "-f", "-")
+	}
+	expect := func(messages *lockedOutput, fragments ...string) {
+		t.Helper()
+		for _, want := range fragments {
+			r.await(t, "a message with "+want, func() bool { return strings.Contains(messages.String(), want) })
+		}
+	}
+
+	down.Store(true)
+	runJob("echo disk is full; exit 3")
+	expect(&rejected, `"event":"failed"`)
+	r.kill()
+	in.kubectl("delete", "job", "backup") // so that the message can only come from the state Secret
+	down.Store(false)
+	r = in.startDrover(flags...)
+	expect(&accepted, "job default/backup failed", "exited with code 3", "disk is full")
+	runJob("true")
+	expect(&accepted, "job default/backup recovered")
+}

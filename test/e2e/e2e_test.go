@@ -16,6 +16,7 @@ package e2e
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"os"
 	"os/exec"
@@ -71,6 +72,12 @@ func TestScripts(t *testing.T) {
 				env.Setenv("DROVER_DATA_DIR", p.Dir)
 				env.Setenv("NAMESPACE", namespace)
 				return makeNamespace(t.Context(), kube, namespace)
+			},
+			Condition: func(name string) (bool, error) {
+				if name != "root" {
+					return false, fmt.Errorf("unknown condition %q", name)
+				}
+				return os.Geteuid() == 0, nil
 			},
 			Cmds: map[string]func(*testscript.TestScript, bool, []string){
 				"drover": drover, "exits": exits, "until": until, "expand": expand, "ports": ports,

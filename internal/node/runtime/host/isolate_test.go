@@ -483,6 +483,11 @@ func TestOrdinaryUserInAContainer(t *testing.T) {
 	if err := unix.Stat(filepath.Join(w.dir, "file"), &st); err != nil || int(st.Uid) != os.Getuid() {
 		t.Errorf("the file belongs to user %d, %v", st.Uid, err)
 	}
+	if got := w.output("keys", "ls /root/.ssh/file", func(s *runtime.Spec) {
+		s.Mounts = []runtime.Mount{{Source: filepath.Join(w.dir, "file"), Target: "/root/.ssh/file"}}
+	}); got != "/root/.ssh/file\n" {
+		t.Errorf("with a mount below /root: %q", got)
+	}
 	_, err := w.Start(context.Background(), w.shell("groups", "true", func(s *runtime.Spec) { s.Groups = []int64{1, 2} }))
 	if !errors.Is(err, runtime.ErrUnsupported) {
 		t.Errorf("with groups: %v, want ErrUnsupported", err)

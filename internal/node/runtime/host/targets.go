@@ -6,6 +6,7 @@ package host
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -57,7 +58,11 @@ func (r *Runtime) viewOf(c *container) (*view, error) {
 	if v.dir, err = v.resolve(s.Dir); err != nil {
 		return nil, fmt.Errorf("resolving the working directory %s: %w", s.Dir, err)
 	}
-	for _, path := range outermost(append(resolved(s.Hide), r.hidden...)) {
+	hide := append(resolved(s.Hide), r.hidden...)
+	if c.rec.UserNamespace {
+		hide = append(hide, v.inaccessibleParents()...)
+	}
+	for _, path := range outermost(hide) {
 		// Spec.Hide names home and temporary directories, which programs expect to be writable.
 		readOnly := s.ReadOnlyRoot || slices.Contains(r.hidden, path)
 		v.addCover(path, readOnly, filepath.Join(r.dir, emptyDir), c.scratch)
@@ -66,6 +71,20 @@ func (r *Runtime) viewOf(c *container) (*view, error) {
 		return nil, unsupportedf("%d mounts and hidden paths: the limit is %d", len(v.targets), maxTargets)
 	}
 	return v, nil
+}
+
+// inaccessibleParents returns the host directories above mount points that this user cannot enter, such as /root above
+// /root/.ssh. An empty cover makes room for the mount point, and hides nothing that the container could read.
+func (v *view) inaccessibleParents() (dirs []string) {
+	for _, t := range v.targets {
+		for dir := filepath.Dir(t.Target); dir != "/"; dir = filepath.Dir(dir) {
+			path := filepath.Join(v.root, dir)
+			if isDir, _ := stat(path); isDir && errors.Is(unix.Access(path, unix.X_OK), unix.EACCES) {
+				dirs = append(dirs, path)
+			}
+		}
+	}
+	return dirs
 }
 
 func compareDepth(a, b runtime.Mount) int {

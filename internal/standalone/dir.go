@@ -13,6 +13,8 @@ import (
 
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
+
+	"github.com/drover-dev/drover/internal/node/fstree"
 )
 
 // formatVersion is the version of the layout below. A directory of another version is not touched.
@@ -346,11 +348,12 @@ func (o *openDir) remove() error {
 	if len(mounts) > 0 {
 		return fmt.Errorf("removing %s: something is still mounted on %s", o.Dir, strings.Join(mounts, ", "))
 	}
+	dir, err := filepath.Abs(string(o.Dir))
+	if err != nil {
+		return err
+	}
 	for _, name := range parts {
-		// What a process of a pod has written may be unreadable or read-only for others, but this is its owner or root.
-		if rmErr := os.RemoveAll(o.path(name)); rmErr != nil {
-			err = errors.Join(err, fmt.Errorf("removing %s: %w", o.path(name), rmErr))
-		}
+		err = errors.Join(err, fstree.Remove(filepath.Join(dir, name))) // pods can leave read-only directories
 	}
 	if !o.format.Made {
 		return err

@@ -189,6 +189,9 @@ func TestCloseOfAnEphemeralDirectory(t *testing.T) {
 			o := mustOpen(t, d, true)
 			put(t, d.path("etcd", "member", "db"), "…")
 			put(t, d.path("node", "pods", "p", "file"), "…")
+			if err := os.Chmod(d.path("node", "pods", "p"), 0); err != nil {
+				t.Fatal(err)
+			}
 			put(t, d.Kubeconfig(), "…")
 			if tc.extra != "" {
 				put(t, d.path(tc.extra), "mine")

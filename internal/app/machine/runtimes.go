@@ -30,7 +30,10 @@ func memoryIn(dir string) string { return filepath.Join(dir, "memory") }
 
 // openRuntimes opens the host runtime, and the OCI runtime if it may have containers to adopt.
 func openRuntimes(cfg Config, inMemory string, log *slog.Logger) (*runtime.Mux, error) {
-	processes, err := host.New(host.Config{Dir: hostIn(cfg.Dir), MemoryDir: inMemory, Places: node.Places(), Hide: cfg.Hide, Log: log})
+	processes, err := host.New(host.Config{
+		Dir: hostIn(cfg.Dir), MemoryDir: inMemory, Places: node.Places(), Hide: cfg.Hide, Log: log,
+		CleanupTimeout: 250 * time.Millisecond, // a small part of the node's share of standalone.StopTimeout
+	})
 	if err != nil {
 		return nil, err
 	}

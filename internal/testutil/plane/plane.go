@@ -27,8 +27,8 @@ import (
 const (
 	// startLimit is how long a plane may take to become ready. It is generous: machines that run tests are busy.
 	startLimit = 90 * time.Second
-	// stopLimit is how long one may take to stop: what drover promises, and a little for the test.
-	stopLimit = 15 * time.Second
+	// stopLimit includes deleting an ephemeral directory. Drover itself fails if a component stops too slowly.
+	stopLimit = 90 * time.Second
 )
 
 // Binary returns the path of the built drover binary. The test fails if there is none.

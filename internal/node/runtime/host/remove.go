@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -84,10 +85,25 @@ func (r *Runtime) clear(ctx context.Context, c *container) error {
 			return fmt.Errorf("removing its files: %w", err)
 		}
 	}
+	if c.rec.UserNamespace {
+		c.unlockWorkDirs()
+	}
 	if err := r.trash.put(c.dir); err != nil {
 		return fmt.Errorf("removing its files: %w", err)
 	}
 	return nil
+}
+
+// unlockWorkDirs opens up the directories that overlayfs creates with mode 0. They may stay in the trash after shutdown, where
+// they would keep an unprivileged user from deleting the data directory.
+func (c *container) unlockWorkDirs() {
+	for name := range c.rec.Writable {
+		if suffix, ok := strings.CutPrefix(name, upperDir); ok {
+			for _, dir := range []string{"work", "work/incompat", "work/incompat/volatile"} {
+				_ = unix.Chmod(filepath.Join(c.dir, workDir+suffix, dir), 0o700) // Drover's own removal does not depend on it
+			}
+		}
+	}
 }
 
 // removeFiles removes c's folders.

@@ -54,6 +54,8 @@ type Config struct {
 	CgroupParent string
 	// LockTimeout is how long New waits for an earlier Runtime on Dir that is just coming to its end; 0: 10 s.
 	LockTimeout time.Duration
+	// CleanupTimeout limits how long Close deletes the files of removed containers; the next Runtime deletes the rest. 0: no limit.
+	CleanupTimeout time.Duration
 	// KillGrace is how long a command may take to vanish after SIGKILL before Remove kills its init as well; 0: 5 s.
 	KillGrace time.Duration
 	Log       *slog.Logger // nil: slog.Default
@@ -319,7 +321,7 @@ func (r *Runtime) release() {
 	r.mu.Unlock()
 	r.watchers.Wait()
 	if r.trash != nil {
-		r.trash.close()
+		r.trash.close(r.cfg.CleanupTimeout)
 	}
 	closeFD(r.mountTable)
 	if r.cgroups != nil {

@@ -28,6 +28,7 @@ type trash struct {
 	waiting []trashEntry
 	started time.Time // when a container was started last
 	closed  bool
+	giveUp  time.Time     // when to stop deleting after close; zero: never
 	changed chan struct{} // holds one: there is something to look at
 	ended   chan struct{} // closed when the worker has ended
 }
@@ -95,10 +96,13 @@ func (t *trash) giveWay() {
 	t.started = time.Now()
 }
 
-// close deletes all that is left.
-func (t *trash) close() {
+// close deletes what is left, for at most timeout unless that is 0. The next newTrash finds the rest.
+func (t *trash) close(timeout time.Duration) {
 	t.mu.Lock()
 	t.closed = true
+	if timeout != 0 {
+		t.giveUp = time.Now().Add(timeout)
+	}
 	t.mu.Unlock()
 	t.look()
 	<-t.ended
@@ -139,7 +143,7 @@ func (t *trash) run() {
 func (t *trash) next(now time.Time) (path string, wait time.Duration, closed bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if len(t.waiting) == 0 {
+	if len(t.waiting) == 0 || !t.giveUp.IsZero() && now.After(t.giveUp) {
 		return "", 0, t.closed
 	}
 	first := t.waiting[0]

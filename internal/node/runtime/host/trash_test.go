@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -91,7 +92,7 @@ func TestWhatIsInTheTrashIsDeleted(t *testing.T) {
 			t.Errorf("the folder is still in its place (%v)", err)
 		}
 	}
-	tr.close()
+	tr.close(0)
 	if n := entries(t, trashed); n != 0 {
 		t.Errorf("%d folders are left", n)
 	}
@@ -102,4 +103,28 @@ func TestWhatIsInTheTrashIsDeleted(t *testing.T) {
 	if n := entries(t, trashed); n != 0 {
 		t.Errorf("%d folders are left that came late", n)
 	}
+}
+
+func TestClosingLeavesTheBacklogAfterItsTimeout(t *testing.T) {
+	dir, log := t.TempDir(), slog.New(slog.DiscardHandler)
+	trashed, folder := filepath.Join(dir, "trash"), filepath.Join(dir, "folder")
+	synctest.Test(t, func(t *testing.T) {
+		for _, step := range []struct {
+			timeout time.Duration
+			left    int
+		}{{-time.Second, 1}, {time.Second, 0}} {
+			tr, err := newTrash(trashed, log)
+			if err != nil {
+				t.Fatal(err)
+			}
+			tr.giveWay()
+			fill(t, folder)
+			if err := tr.put(folder); err != nil {
+				t.Fatal(err)
+			}
+			if tr.close(step.timeout); entries(t, trashed) != step.left {
+				t.Errorf("timeout %v left %d folders, want %d", step.timeout, entries(t, trashed), step.left)
+			}
+		}
+	})
 }

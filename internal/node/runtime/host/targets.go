@@ -79,7 +79,7 @@ func (v *view) inaccessibleParents() (dirs []string) {
 	for _, t := range v.targets {
 		for dir := filepath.Dir(t.Target); dir != "/"; dir = filepath.Dir(dir) {
 			path := filepath.Join(v.root, dir)
-			if isDir, _ := stat(path); isDir && errors.Is(unix.Access(path, unix.X_OK), unix.EACCES) {
+			if info, err := v.Lstat(dir); err == nil && info.IsDir() && errors.Is(unix.Access(path, unix.X_OK), unix.EACCES) {
 				dirs = append(dirs, path)
 			}
 		}

@@ -117,6 +117,7 @@ func TestClosingLeavesTheBacklogAfterItsTimeout(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+			time.Sleep(time.Second) // entries are named after the time
 			tr.giveWay()
 			fill(t, folder)
 			if err := tr.put(folder); err != nil {

@@ -15,7 +15,13 @@ run() { # suite, arguments of go test
 	go tool -modfile=hack/tools/go.mod gotestsum --format standard-quiet --jsonfile "dist/test/$1.json" -- -count=1 -vet=off "${@:2}"
 }
 
-unit() { run unit -race -timeout 20m $(go list ./... | grep -v -E "$heavy"); }
+# internal/core starts no goroutines, and the race detector slows its property tests several times over.
+unit() {
+	local code=0
+	run core -timeout 20m ./internal/core/... || code=$?
+	run unit -race -timeout 20m $(go list ./... | grep -v -E "$heavy|/internal/core(/|$)") || code=$?
+	return "$code"
+}
 integration() { run integration -timeout 30m $(go list ./... | grep -E "$heavy" | grep -v -E '/test/(e2e|differential|long)'); }
 e2e() { run e2e -timeout 40m -parallel 8 ./test/e2e/...; }
 long() { run long -timeout 120m -p 1 ./test/long/...; }

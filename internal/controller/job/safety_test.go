@@ -145,6 +145,28 @@ func TestTTLExtendedAheadOfTheCacheIsHonored(t *testing.T) {
 	}
 }
 
+func TestTTLAfterDowntimeLeavesTimeToRecordABackfillJob(t *testing.T) {
+	for label, want := range map[string]int{"drover.dev/backfill": 0, "other": 1} {
+		s := newStory(t, Config{})
+		s.submit(func(j *batchv1.Job) {
+			j.Labels, j.Spec.TTLSecondsAfterFinished = map[string]string{label: "1"}, new(int32(60))
+		})
+		s.settle()
+		s.finishAll(0)
+		s.settle()
+		s.setTime(s.clock.Now().Add(time.Hour))
+		s.start()
+		s.pass(59 * time.Second)
+		if got := s.cluster.Requests()["DELETE job"]; got != want {
+			t.Errorf("label %s: %d deletions within a minute of the restart, want %d", label, got, want)
+		}
+		s.pass(2 * time.Second)
+		if left := s.cluster.Jobs(); len(left) > 0 && left[0].DeletionTimestamp == nil {
+			t.Errorf("label %s: the Job is not deleted a minute after the restart", label)
+		}
+	}
+}
+
 func TestPendingPodsAreLimited(t *testing.T) {
 	options := job.DefaultOptions()
 	options.MaxPendingPods = 10

@@ -6,11 +6,14 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"sync"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/clock"
+
+	"github.com/drover-dev/drover/internal/core/cronjob"
 )
 
 // TTL deletes finished objects when their ttlSecondsAfterFinished expires. Only OnDeleted is optional.
@@ -29,6 +32,9 @@ type TTL[T Object] struct {
 	Delete func(ctx context.Context, object T) error
 	// OnDeleted is called after a deletion, with the time since the object expired.
 	OnDeleted func(object T, late time.Duration)
+
+	once      sync.Once
+	firstSync time.Time
 }
 
 // DeleteIfUnchanged returns options for a foreground deletion that conflicts if the object has changed since it
@@ -52,6 +58,7 @@ func (t *TTL[T]) Loop() Loop { return Loop{Queue: t.Queue, Sync: t.Sync} }
 
 // Sync deletes the object if both the cache and the API server show it as expired.
 func (t *TTL[T]) Sync(ctx context.Context, key string) error {
+	t.once.Do(func() { t.firstSync = t.Clock.Now() })
 	var none T
 	cached, err := t.Cached(key)
 	if err != nil || cached == none {
@@ -68,7 +75,7 @@ func (t *TTL[T]) Sync(ctx context.Context, key string) error {
 		return fmt.Errorf("reading expired Job %s: %w", key, err)
 	}
 	at, expired := t.checkExpiry(live)
-	if !expired {
+	if !expired || t.deferForBackfill(live) {
 		return nil
 	}
 	switch err := t.Delete(ctx, live); {
@@ -82,6 +89,17 @@ func (t *TTL[T]) Sync(ctx context.Context, key string) error {
 		t.OnDeleted(live, t.Clock.Since(at))
 	}
 	return nil
+}
+
+// deferForBackfill requeues a backfill Job whose TTL may have passed while no controller ran. If it were deleted before
+// the CronJob controller has seen it, its scheduled time would run again or count as failed.
+func (t *TTL[T]) deferForBackfill(object T) bool {
+	left := cronjob.MinBackfillTTL - t.Clock.Since(t.firstSync)
+	if left <= 0 || object.GetLabels()[cronjob.BackfillAnnotation] == "" {
+		return false
+	}
+	t.Queue.AddAfter(KeyOf(object), left)
+	return true
 }
 
 // checkExpiry reports whether an object has expired. One that expires later is enqueued for that time.

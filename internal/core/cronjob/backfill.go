@@ -29,8 +29,8 @@ const (
 	// MaxBackfillParallel limits the active Jobs of a backfill.
 	MaxBackfillParallel = 100
 
-	// minBackfillTTL keeps a Job, the only proof of its start, until the progress is stored even across a restart.
-	minBackfillTTL = 60
+	// MinBackfillTTL keeps a Job, the only proof of its start and result, until the progress is stored.
+	MinBackfillTTL = time.Minute
 )
 
 // Backfill is a request to run past scheduled times, and its progress. The client and the controller both write it
@@ -143,7 +143,7 @@ func markBackfill(job *metav1.ObjectMeta, ttlSeconds *int32, s Start) {
 	metav1.SetMetaDataLabel(job, BackfillAnnotation, strconv.Itoa(s.Backfill))
 	metav1.SetMetaDataAnnotation(job, annotationInstantiate, "manual")
 	if ttlSeconds != nil {
-		*ttlSeconds = max(*ttlSeconds, minBackfillTTL)
+		*ttlSeconds = max(*ttlSeconds, int32(MinBackfillTTL/time.Second))
 	}
 }
 

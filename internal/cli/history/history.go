@@ -93,6 +93,8 @@ type Entry struct {
 	Duration string    `json:"duration,omitempty"`
 	Why      string    `json:"why,omitempty"`
 	Inferred bool      `json:"inferred,omitempty"` // deduced from the CronJob and its Jobs
+
+	cause string // replaces Why in the table
 }
 
 // Run prints the history.
@@ -118,7 +120,7 @@ func Run(ctx context.Context, o *Options) error {
 		if e.ExitCode != nil {
 			exit = fmt.Sprint(*e.ExitCode)
 		}
-		table.Row(dueCell(e), e.Outcome, e.Job, e.Lateness, e.Duration, e.Why, e.Result, exit)
+		table.Row(dueCell(e), e.Outcome, e.Job, e.Lateness, e.Duration, cmp.Or(e.cause, e.Why), e.Result, exit)
 	}
 	return table.Flush()
 }
@@ -189,7 +191,8 @@ func addRuns(entries []Entry, cronJob string, runs []query.Run, live []cronjob.C
 
 func entry(name string, t cronjob.Tick, zone *time.Location) Entry {
 	e := Entry{
-		Due: t.Due.In(zone), Through: t.Through.In(zone), Count: t.Count, Outcome: t.String(), Job: t.Job(name), Why: t.Why(), Inferred: t.Inferred,
+		Due: t.Due.In(zone), Through: t.Through.In(zone), Count: t.Count, Outcome: t.String(), Job: t.Job(name), Inferred: t.Inferred,
+		Why: t.ReleasedWhy(), cause: t.Why(),
 	}
 	if t.Outcome != cronjob.Started {
 		return e

@@ -220,7 +220,7 @@ func TestAMissedRunIsSeen(t *testing.T) {
 	w.mustHaveTold("MissSchedule", 1)
 	w.mustTell(
 		"05-16 10:02:00; started; cj-28597562; late 0s; took 10s",
-		"05-16 10:04:00; missed: controller away; no controller was there to see it",
+		"05-16 10:04:00; missed: controller away; the controller was not running",
 		"05-16 10:06:00; started; cj-28597566; late 0s; took 10s",
 	)
 }
@@ -288,7 +288,7 @@ func TestAClockThatIsSetForwardMissesWhatLiesBetween(t *testing.T) {
 	w.mustHaveStarted("05-16 10:10:00", "05-16 13:10:00", "05-16 13:20:00")
 	w.mustTell(
 		"05-16 10:10:00; started; cj-28597570; late 0s; took 10s",
-		"05-16 10:20:00 … 05-16 13:00:00 (17 times); missed: controller away; no controller was there to see it",
+		"05-16 10:20:00 … 05-16 13:00:00 (17 times); missed: controller away; the controller was not running",
 		"05-16 13:10:00; started; cj-28597750; late 5m30s; took 10s; caught up late",
 		"05-16 13:20:00; started; cj-28597760; late 0s; took 10s",
 	)

@@ -2,11 +2,6 @@
 
 package cronjob
 
-import (
-	"cmp"
-	"time"
-)
-
 // History returns the run history as of now, oldest first. It needs only API objects, so commands can call it: entries that
 // the controller has not stored yet are derived from the CronJob and its Jobs.
 func History(o Observed) []Tick {
@@ -47,7 +42,7 @@ func replay(o Observed) *decision {
 	return d
 }
 
-// String returns the outcome in the words of a table.
+// String returns the outcome. The values are released: drover history prints them as JSON.
 func (t Tick) String() string {
 	switch t.Outcome {
 	case Started:
@@ -56,7 +51,7 @@ func (t Tick) String() string {
 			return "replaced"
 		case Gone:
 			return "started, then deleted"
-		default: // the Job tells itself how it ended
+		default: // the result has its own column
 		}
 		return "started"
 	case Waiting:
@@ -99,70 +94,3 @@ func (t Tick) Job(cronJob string) string {
 	}
 	return JobName(cronJob, t.Due)
 }
-
-// Why returns the cause of the outcome, or "" if it needs none.
-func (t Tick) Why() string {
-	switch {
-	case !t.Inferred:
-		return t.cause()
-	case t.Outcome == Waiting && t.Detail == "":
-		return "the built-in controller has not created the Job; see the CronJob's events (inferred)"
-	case t.Result == Gone:
-		return "the Job was deleted before its result was recorded (inferred)"
-	}
-	return cmp.Or(t.cause(), "according to the CronJob's status") + " (inferred)"
-}
-
-// cause returns the released values of the "why" field of drover history.
-func (t Tick) cause() string {
-	switch t.Outcome {
-	case Unobserved:
-		return "Drover was not recording, and no Job remains"
-	case Started:
-		switch t.Result {
-		case Complete, Running:
-		case Replaced:
-			return "made room for the next run"
-		case Gone:
-			return "the Job was deleted while it ran"
-		default:
-			return "the Job ended as " + string(t.Result)
-		}
-		if t.Late >= notablyLate {
-			return "caught up late"
-		}
-		return ""
-	case Waiting, SkippedActive:
-		if t.Detail != "" {
-			return t.Detail + " was still active"
-		}
-		return "waits for its turn"
-	case SkippedSuspended:
-		return "the CronJob was suspended"
-	case SkippedEdited:
-		return "the schedule was edited or resumed before the start"
-	case SkippedMinute:
-		return "Jobs are named by the minute, and this minute has one"
-	case SkippedLimit:
-		return "more due times waited than may"
-	case SkippedElsewhere:
-		return "lastScheduleTime was already past it"
-	case MissedAway:
-		return "no controller was there to see it"
-	case MissedDeadline:
-		if t.Detail != "" {
-			return "startingDeadlineSeconds was over: " + t.Detail
-		}
-		return "startingDeadlineSeconds was over"
-	case causeUnknown:
-		return "its controller has not said why yet; its events may"
-	case MissedLate:
-		return "the next due time came before this one could be started"
-	case FailedStart:
-		return t.Detail
-	}
-	return ""
-}
-
-// notablyLate is how late a start must be to be called so.
-const notablyLate = time.Minute

@@ -16,7 +16,7 @@ import (
 //
 // Two concurrent Writes to one path are not safe.
 func Write(path string, data []byte, perm fs.FileMode) (err error) {
-	dir, temporary := filepath.Dir(path), path+".new"
+	temporary := path + ".new"
 	// A leftover may have other permissions, which opening it would keep.
 	if err := os.Remove(temporary); err != nil && !os.IsNotExist(err) {
 		return fmt.Errorf("writing %s: %w", path, err)
@@ -44,15 +44,15 @@ func Write(path string, data []byte, perm fs.FileMode) (err error) {
 	if err := f.Close(); err != nil {
 		return err
 	}
-	if err := os.Rename(temporary, path); err != nil {
-		return err
-	}
-	return syncDir(dir)
+	return Rename(temporary, path)
 }
 
-// syncDir makes a rename in dir durable.
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
+// Rename replaces the file path with from, which the caller has synced, and returns once the disk has the new name.
+func Rename(from, path string) error {
+	if err := os.Rename(from, path); err != nil {
+		return err
+	}
+	d, err := os.Open(filepath.Dir(path))
 	if err != nil {
 		return err
 	}

@@ -3,6 +3,7 @@
 package integration
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"os"
@@ -76,6 +77,13 @@ func TestBackupUnderLoadRestores(t *testing.T) {
 		if _, err := os.Stat(work + "/cut"); err == nil || !strings.Contains(text, "truncated") {
 			t.Errorf("restoring the first %d bytes: %s, %v", size, text, err)
 		}
+	}
+
+	piped := drover(work+"/piped", "restore", "/dev/stdin")
+	piped.Stdin = bytes.NewReader(whole)
+	text := fails(t, piped)
+	if _, err := os.Stat(work + "/piped"); err == nil || !strings.Contains(text, "save it to a file") {
+		t.Errorf("restoring from a pipe: %s, %v", text, err)
 	}
 
 	// The second round restores a backup of the stopped first one.

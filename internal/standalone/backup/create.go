@@ -15,6 +15,7 @@ import (
 
 	"github.com/drover-dev/drover/internal/archive"
 	"github.com/drover-dev/drover/internal/archive/recorder"
+	"github.com/drover-dev/drover/internal/atomicfile"
 	"github.com/drover-dev/drover/internal/standalone"
 )
 
@@ -54,7 +55,7 @@ func Create(ctx context.Context, dir standalone.Dir, file string, etcd Etcd, now
 	if err := cmp.Or(err, w.Close(), zipped.Close(), out.Sync(), out.Close()); err != nil {
 		return err
 	}
-	return os.Rename(out.Name(), file)
+	return atomicfile.Rename(out.Name(), file)
 }
 
 // writeCluster copies in the direction in which data moves: objects, then pod logs, then the run archive. A run that is deleted

@@ -32,6 +32,9 @@ func Restore(ctx context.Context, file string, dir standalone.Dir, etcd Etcd, wa
 			return time.Time{}, fmt.Errorf("%s is not empty: move it away, or use another --data-dir", dir)
 		}
 	}
+	if info, err := os.Stat(file); err == nil && !info.Mode().IsRegular() {
+		return time.Time{}, errors.New("it is not a regular file, and a backup is read twice to verify it first: save it to a file")
+	}
 	m, err := readEntries(ctx, file, func(*tar.Header, io.Reader) error { return nil })
 	if err != nil {
 		return time.Time{}, err

@@ -26,6 +26,7 @@ func TestDashboard(t *testing.T) {
 
 	// A failure appears without a reload. Its log is text, and can be searched from the keyboard.
 	drover("apply", "-f", "testdata/workloads.yaml")
+	b.see("td small", "Exit code 3")
 	b.click("td a", "render")
 	b.see(".grid .failed", "7")
 	b.see(".lane", "exit 3")

@@ -13,6 +13,9 @@ const shownProblems = 6;
 /** @type {[State, string][]} */
 const tiles = [['failed', 'Failed in 24 h'], ['missed', 'Missed in 24 h'], ['running', 'Running'], ['pending', 'Pending'], ['succeeded', 'Succeeded in 24 h']];
 
+/** @param {Run} run */
+const causeCell = (run) => [run.cause, run.exitCode !== undefined && h('small', {}, `Exit code ${run.exitCode}`)];
+
 /** @type {Page} */
 export async function overview(params, session) {
   const data = await call('overview', params);
@@ -25,7 +28,7 @@ export async function overview(params, session) {
       { href: state === 'missed' ? pageURL('schedules') : pageURL('runs', { state }) }, h('b', {}, data.counts[state] ?? 0), label))),
     card('Failed and missed runs', shown.length < problems.length ? h('a', { href: withParams({ all: true }) }, 'Show more') : 'Last 24 hours',
       shown.length
-        ? table(['Latest run', 'Status', 'When', 'Times', 'Cause'], shown.map((p) => [nameCell(p), badge(p.state), timeCell(p.end ?? p.start), p.count, p.cause]))
+        ? table(['Latest run', 'Status', 'When', 'Times', 'Cause'], shown.map((p) => [nameCell(p), badge(p.state), timeCell(p.end ?? p.start), p.count, causeCell(p)]))
         : empty('Nothing failed or was missed in the last 24 hours.')),
     card('Last and next 12 hours',
       [lanes.length < data.allLanes && h('span', {}, lanes.length, ' of ', data.allLanes), legend('succeeded', 'failed', 'missed', 'running', 'suspended', 'upcoming')],

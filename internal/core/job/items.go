@@ -19,7 +19,7 @@ const (
 
 // WithItem returns copies of containers in which ItemVariable is the item of index, or containers itself if j has no such item.
 func WithItem(containers []corev1.Container, j *batchv1.Job, index int) []corev1.Container {
-	item, ok := itemAt(j, index)
+	item, ok := ItemAt(j, index)
 	if !ok {
 		return containers
 	}
@@ -32,7 +32,8 @@ func WithItem(containers []corev1.Container, j *batchv1.Job, index int) []corev1
 	return out
 }
 
-func itemAt(j *batchv1.Job, index int) (string, bool) {
+// ItemAt returns the item of an index, and false if j has none.
+func ItemAt(j *batchv1.Job, index int) (string, bool) {
 	for line := range strings.Lines(j.Annotations[ItemsAnnotation]) {
 		if index == 0 {
 			return strings.TrimSuffix(line, "\n"), true

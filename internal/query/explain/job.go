@@ -16,7 +16,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/duration"
 	"k8s.io/client-go/kubernetes"
+	"k8s.io/utils/ptr"
 
+	"github.com/drover-dev/drover/internal/core/indexset"
 	"github.com/drover-dev/drover/internal/core/job"
 	"github.com/drover-dev/drover/internal/core/podstate"
 	"github.com/drover-dev/drover/internal/query/workload"
@@ -85,6 +87,7 @@ func JobText(v JobView) string {
 	if p := workload.LastFailed(slices.Concat(v.Pods, v.Gone)); p != nil {
 		b.Line("failed", "pod %s: %s", p.Name, workload.PodFailure(p))
 	}
+	addFailedItems(&b, j)
 	if job.Finished(j) != nil {
 		return b.String()
 	}
@@ -96,6 +99,25 @@ func JobText(v JobView) string {
 		b.Line("now", "%s", text)
 	}
 	return b.String()
+}
+
+// addFailedItems names the items of the first failed indexes, which a user cannot tell from the numbers.
+func addFailedItems(b *Report, j *batchv1.Job) {
+	const maxItems = 10
+	failed := indexset.Parse(ptr.Deref(j.Status.FailedIndexes, ""), math.MaxInt32)
+	shown := 0
+	for index := range failed.All {
+		item, ok := job.ItemAt(j, index)
+		if !ok {
+			return
+		}
+		if shown == maxItems {
+			b.Line("item", "and %d more", failed.Len()-shown)
+			return
+		}
+		b.Line("item", "index %d failed: %.200q", index, item)
+		shown++
+	}
 }
 
 // whyJob says in the controller's words why a Job is where it is.

@@ -3,6 +3,7 @@
 package explain_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -251,5 +252,16 @@ func TestExplainReadsWhatBelongsToTheJob(t *testing.T) {
 	}
 	if _, err := explain.ObserveJob(t.Context(), client, "ns", "other", noon); err == nil {
 		t.Error("a Job that is not there is explained")
+	}
+}
+
+func TestExplainNamesTheFirstFailedItems(t *testing.T) {
+	j := newJob(func(j *batchv1.Job) {
+		j.Annotations = map[string]string{"drover.dev/items": "ok\n" + strings.Repeat("a \x1b.csv\n", 12)}
+		j.Status.FailedIndexes = new("1-12")
+	})
+	text := explain.JobText(explain.JobView{Job: j, Now: noon})
+	if !strings.Contains(text, `index 10 failed: "a \x1b.csv"`+"\n  item      and 2 more\n") || strings.Count(text, " failed: ") != 10 {
+		t.Errorf("want ten items and a count of the rest:\n%s", text)
 	}
 }

@@ -38,7 +38,7 @@ func isPlainFile(f *os.File) bool {
 func (s *Store) spool(ctx context.Context, r io.Reader) (*os.File, error) {
 	stream, err := decompress(contextReader(ctx, r))
 	if err != nil {
-		return nil, err
+		return nil, streamError(ctx, err)
 	}
 	defer closeQuietly(stream)
 	f, err := os.CreateTemp(s.path(tmpDir), "archive-")
@@ -48,9 +48,17 @@ func (s *Store) spool(ctx context.Context, r io.Reader) (*os.File, error) {
 	_ = os.Remove(f.Name()) // garbage collection may have been first
 	if _, err := io.Copy(f, stream); err != nil {
 		closeQuietly(f)
-		return nil, err
+		return nil, streamError(ctx, err)
 	}
 	return f, nil
+}
+
+// streamError blames the archive, unless err is about a file, such as a full disk, or ctx is canceled.
+func streamError(ctx context.Context, err error) error {
+	if _, isFile := errors.AsType[*os.PathError](err); isFile || ctx.Err() != nil {
+		return err
+	}
+	return fmt.Errorf("the archive is truncated or damaged: %w", err)
 }
 
 func readArchive(f *os.File) (*archive, error) {

@@ -28,6 +28,13 @@ func TestLoadDockerArchive(t *testing.T) {
 	data := must(os.ReadFile(file))
 	f.expectError(f.tryLoad([]byte("text"), ""), "not an image archive")
 	f.expectError(f.tryLoad(data[:2000], ""), "truncated")
+	var zipped bytes.Buffer
+	w := gzip.NewWriter(&zipped)
+	must(w.Write(data))
+	f.check(w.Close())
+	for _, size := range []int{5, zipped.Len() / 2} {
+		f.expectError(f.tryLoad(zipped.Bytes()[:size], ""), "truncated")
+	}
 	f.expectError(f.tryLoad(bytes.Replace(data, []byte("good"), []byte("evil"), 1), ""), "has digest")
 	f.expectError(f.tryLoad(bytes.Replace(data, []byte("linux"), []byte("LINUX"), 1), ""), "damaged")
 	f.expectCounts(0, 0)

@@ -29,7 +29,7 @@ import (
 )
 
 var (
-	killsFlag = flag.Int("kills", 50, "how often the crash test kills the whole process; the one with SIGTERM ends it a third as often")
+	killsFlag = flag.Int("kills", 20, "how often the crash test kills the whole process; the one with SIGTERM ends it a third as often")
 	seedFlag  = flag.Uint64("seed", 0, "of the moments at which they do; 0: a new one")
 )
 

@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"k8s.io/client-go/kubernetes"
+
 	"github.com/drover-dev/drover/internal/testutil/plane"
 )
 
@@ -120,6 +122,10 @@ func TestNotificationsOfEveryEventAndWorkloadType(t *testing.T) {
 			}
 		}
 	}
+	// On an overloaded machine, a new cluster's discovery can still lack some CRDs.
+	await(t, p, "discovery of the Volcano resources", func(kubernetes.Interface) (bool, error) {
+		return plane.Command(t, "--data-dir", dir, "apply", "--dry-run=client", "-f", "testdata/notify/workloads.yaml").Run() == nil, nil
+	})
 	run("apply", "-f", "testdata/notify/workloads.yaml")
 	severalScheduledTimes := time.After(3 * time.Second)
 	expect("volcano", "vcjob default/train failed", "exited with code 4", "loss is NaN")

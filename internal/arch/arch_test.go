@@ -24,8 +24,12 @@ const module = "github.com/drover-dev/drover/"
 // package of its row.
 var layers = [][]string{
 	{"internal/apis", "internal/core/indexset", "internal/core/backoff", "internal/core/podstate", "internal/core/schedule", "internal/core/suggest", "internal/core/gang", "internal/core/pipeline", "internal/atomicfile", "internal/certs", "internal/podlogs", "internal/version", "deploy"},
+	{"internal/core/cronjob/spec"},
+	{"internal/core/cronjob/record"},
+	{"internal/core/cronjob/backfill"},
+	{"internal/core/cronjob/graph"},
 	{"internal/core/job", "internal/core/cronjob", "internal/core/vcjob", "internal/core/queue", "internal/core/crontab"},
-	{"internal/core/jobflow", "internal/core/annotations"},
+	{"internal/core/cronjob/view", "internal/core/jobflow", "internal/core/annotations"},
 	{"internal/core/diagnosis"},
 	{"internal/kubeclient"},
 	{"internal/testutil"},
@@ -120,15 +124,15 @@ func layerOf(pkg string) int {
 }
 
 // layerEntry returns the entry of layers that contains pkg.
-func layerEntry(pkg string) string {
+func layerEntry(pkg string) (longest string) {
 	for _, layer := range layers {
 		for _, p := range layer {
-			if pkg == p || isBelow(pkg, p) {
-				return p
+			if (pkg == p || isBelow(pkg, p)) && len(p) > len(longest) {
+				longest = p
 			}
 		}
 	}
-	return ""
+	return longest
 }
 
 // isBelow reports whether a is a folder inside b.

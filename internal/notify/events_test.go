@@ -15,7 +15,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/core/job"
 	"github.com/drover-dev/drover/internal/core/pipeline"
 	"github.com/drover-dev/drover/internal/core/podstate"
@@ -35,14 +36,14 @@ func TestFlappingWorkloadNeverStaysRecovered(t *testing.T) {
 
 func TestFailureThatSurfacesLateEndsWithTheRecovery(t *testing.T) {
 	withNotifier(t, "", func(f *fixture) {
-		f.record(cronjob.Tick{Outcome: cronjob.Started, Result: cronjob.Failed}) // its Job is gone
+		f.record(record.Tick{Outcome: record.Started, Result: spec.Failed}) // its Job is gone
 		f.expect(10 * time.Second)
 		f.run("later", batchv1.JobComplete)
 		f.expectText(f.expect(2*time.Minute, nightlyRecovered), "Job later succeeded", "according to the CronJob's history")
 
 		f.run("again", batchv1.JobFailed)
 		f.expect(time.Minute, nightlyFailed)
-		f.record(cronjob.Tick{Outcome: cronjob.Started, Result: cronjob.Complete})
+		f.record(record.Tick{Outcome: record.Started, Result: spec.Complete})
 		f.expect(2*time.Minute, nightlyRecovered)
 	})
 }
@@ -172,11 +173,11 @@ func TestSkippedPipelineIsReportedOnce(t *testing.T) {
 			f.must(nil, f.kube.Tracker().Add(c))
 			steps = append(steps, c)
 		}
-		f.record(cronjob.Tick{Outcome: cronjob.SkippedCalendar})
+		f.record(record.Tick{Outcome: record.SkippedCalendar})
 		for range 2 {
 			f.expect(20*time.Minute + time.Second/2) // between two polls
 			for _, c := range steps {
-				f.recordIn(c, cronjob.Tick{Due: time.Now().Truncate(time.Second), Outcome: cronjob.SkippedDependency, Detail: "cronjob/extract " + string(cronjob.CauseFailed)})
+				f.recordIn(c, record.Tick{Due: time.Now().Truncate(time.Second), Outcome: record.SkippedDependency, Detail: "cronjob/extract " + string(record.CauseFailed)})
 			}
 			f.expectText(f.expect(time.Minute+time.Second/2, "cronjob ns/transform missed a run"), "skipped: dependency", "cronjob/extract failed")
 		}

@@ -21,10 +21,11 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/kubernetes/fake"
-	"k8s.io/client-go/tools/record"
+	eventrecord "k8s.io/client-go/tools/record"
 	"k8s.io/utils/clock"
 
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/notify/health"
 	"github.com/drover-dev/drover/internal/notify/sender"
 	"github.com/drover-dev/drover/internal/testutil/fakecrd"
@@ -37,7 +38,7 @@ type fixture struct {
 	cfg      Config
 	archive  Archive
 	client   kubernetes.Interface // of the notifier; kube by default
-	events   *record.FakeRecorder
+	events   *eventrecord.FakeRecorder
 	cron     *batchv1.CronJob
 	notifier *Notifier
 	stop     func()
@@ -52,7 +53,7 @@ type fixture struct {
 func withNotifier(t *testing.T, options string, test func(*fixture)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		f := &fixture{t: t, events: record.NewFakeRecorder(100), errors: map[string]*sender.Error{}, attempts: map[string]int{}}
+		f := &fixture{t: t, events: eventrecord.NewFakeRecorder(100), errors: map[string]*sender.Error{}, attempts: map[string]int{}}
 		f.cfg = Config{File: filepath.Join(t.TempDir(), FileName), StateSecret: "kube-system/state", ClusterName: "prod", ExternalURL: "https://drover.test/"}
 		f.cron = &batchv1.CronJob{ObjectMeta: metav1.ObjectMeta{
 			Namespace: "ns", Name: "nightly", UID: "cron", Annotations: map[string]string{TargetsKey: "ops", AfterKey: "30s"},
@@ -170,14 +171,14 @@ func (f *fixture) update(j *batchv1.Job) {
 	f.must(f.kube.BatchV1().Jobs("ns").Update(f.t.Context(), j, metav1.UpdateOptions{}))
 }
 
-func (f *fixture) record(tick cronjob.Tick) { f.recordIn(f.cron, tick) }
+func (f *fixture) record(tick record.Tick) { f.recordIn(f.cron, tick) }
 
-func (f *fixture) recordIn(c *batchv1.CronJob, tick cronjob.Tick) {
+func (f *fixture) recordIn(c *batchv1.CronJob, tick record.Tick) {
 	if tick.Due.IsZero() {
 		tick.Due = time.Now()
 	}
 	tick.Through, tick.Count = tick.Due, 1
-	c.Annotations[cronjob.LedgerAnnotation] = cronjob.Ledger{Until: tick.Due, Ticks: []cronjob.Tick{tick}}.Encode(c.UID)
+	c.Annotations[spec.LedgerAnnotation] = record.Ledger{Until: tick.Due, Ticks: []record.Tick{tick}}.Encode(c.UID)
 	f.must(f.kube.BatchV1().CronJobs("ns").Update(f.t.Context(), c, metav1.UpdateOptions{}))
 }
 

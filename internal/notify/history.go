@@ -9,7 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
+	"github.com/drover-dev/drover/internal/core/cronjob/view"
 	"github.com/drover-dev/drover/internal/core/pipeline"
 )
 
@@ -18,7 +20,7 @@ const historyGrace = time.Minute
 
 type missedRun struct {
 	cronJob *workload
-	tick    *cronjob.Tick
+	tick    *record.Tick
 }
 
 // detectFromHistories reports the missed runs of CronJobs, and the results of Jobs that were deleted before the notifier saw them.
@@ -47,7 +49,7 @@ func (n *Notifier) detectFromHistories(now time.Time) {
 }
 
 // detectFromHistory reports failed Jobs, remembers the latest success, and returns the latest missed run or nil.
-func (n *Notifier) detectFromHistory(w *workload, now time.Time) (missed *cronjob.Tick) {
+func (n *Notifier) detectFromHistory(w *workload, now time.Time) (missed *record.Tick) {
 	n.readHistory(w)
 	for i := range w.ticks {
 		t := &w.ticks[i]
@@ -57,10 +59,10 @@ func (n *Notifier) detectFromHistory(w *workload, now time.Time) (missed *cronjo
 			// Users can edit the history. A future time would enter the state, and suppress the real events before it.
 		case isMissed(t, now):
 			missed = t
-		case t.Outcome != cronjob.Started || now.Sub(end) <= historyGrace:
-		case t.Result == cronjob.Complete && start.After(n.successes[w.subject].start):
+		case t.Outcome != record.Started || now.Sub(end) <= historyGrace:
+		case t.Result == spec.Complete && start.After(n.successes[w.subject].start):
 			n.rememberSuccess(w.subject, success{kind: "Job", name: t.Job(w.Name), start: start, end: end})
-		case t.Result == cronjob.Failed && n.state.markNew(string(w.UID)+t.Job(w.Name), end):
+		case t.Result == spec.Failed && n.state.markNew(string(w.UID)+t.Job(w.Name), end):
 			n.state.fail(w.subject, t.Due, end)
 			text := fmt.Sprintf("Job %s failed at %s, according to the CronJob's history.", t.Job(w.Name), timestamp(end))
 			n.report(n.targetsOf(w), w.subject, entry{Event: Failed, Text: text}, now)
@@ -78,10 +80,10 @@ func (m missedRun) distance() int {
 	return 1
 }
 
-func (n *Notifier) reportMissed(w *workload, t *cronjob.Tick, now time.Time) {
+func (n *Notifier) reportMissed(w *workload, t *record.Tick, now time.Time) {
 	targets := n.targetsOf(w)
 	// A skip propagates through a pipeline. Each target hears of it once, from the first step that selects the target.
-	if cause, ok := t.FirstCause(); ok && t.Outcome == cronjob.SkippedDependency {
+	if cause, ok := t.FirstCause(); ok && t.Outcome == record.SkippedDependency {
 		targets = slices.DeleteFunc(targets, func(name string) bool {
 			return !n.state.miss(fmt.Sprintln(name, w.Namespace, cause.Step), t.Through)
 		})
@@ -93,8 +95,8 @@ func (n *Notifier) reportMissed(w *workload, t *cronjob.Tick, now time.Time) {
 	if t.Count > 1 {
 		text = fmt.Sprintf("%d runs scheduled from %s to %s", t.Count, timestamp(t.Due), timestamp(t.Through))
 	}
-	text += " did not start.\nCause: " + strings.TrimSuffix(t.String()+"; "+t.TrustedWhy(), "; ")
-	if t.Outcome == cronjob.SkippedDependency {
+	text += " did not start.\nCause: " + strings.TrimSuffix(t.String()+"; "+view.TrustedWhy(*t), "; ")
+	if t.Outcome == record.SkippedDependency {
 		text += "\nOther steps that are skipped for the same cause are not reported separately."
 	}
 	n.state.fail(w.subject, t.Through, t.Through)
@@ -104,18 +106,18 @@ func (n *Notifier) reportMissed(w *workload, t *cronjob.Tick, now time.Time) {
 // readHistory decodes the run history of a CronJob if it has changed. Its controller replaces an invalid one.
 func (n *Notifier) readHistory(w *workload) {
 	w.cron.Attach(n.histories.Get(w.Namespace, w.cron.HistoryName()), nil)
-	if text := w.cron.StoredLedger(); text != w.ledger {
-		ledger, _ := cronjob.DecodeLedger(text, w.UID)
+	if text := record.Stored(w.cron); text != w.ledger {
+		ledger, _ := record.DecodeLedger(text, w.UID)
 		w.ledger, w.ticks = text, ledger.Ticks
 	}
 }
 
 // isMissed excludes runs that were skipped because a user suspended or edited the CronJob, or listed the date.
-func isMissed(t *cronjob.Tick, now time.Time) bool {
+func isMissed(t *record.Tick, now time.Time) bool {
 	switch t.Outcome {
-	case cronjob.MissedAway, cronjob.MissedDeadline, cronjob.MissedLate, cronjob.SkippedActive, cronjob.SkippedLimit, cronjob.SkippedDependency:
+	case record.MissedAway, record.MissedDeadline, record.MissedLate, record.SkippedActive, record.SkippedLimit, record.SkippedDependency:
 		return true
-	case cronjob.FailedStart:
+	case record.FailedStart:
 		return now.Sub(t.Due) > historyGrace
 	default:
 		return false

@@ -17,7 +17,8 @@ import (
 	"github.com/drover-dev/drover/internal/apis/drover/v1alpha1"
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/apis/volcano/flow"
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 )
 
 var nextStep = regexp.MustCompile("Next step: .+")
@@ -91,30 +92,30 @@ func TestNothingIsRepeatedAfterItsMarkExpires(t *testing.T) {
 
 func TestRunHistoryIsReported(t *testing.T) {
 	withNotifier(t, "repeatInterval: 0s", func(f *fixture) {
-		f.record(cronjob.Tick{Outcome: cronjob.SkippedSuspended})
+		f.record(record.Tick{Outcome: record.SkippedSuspended})
 		f.expect(time.Minute)
-		f.record(cronjob.Tick{Outcome: cronjob.MissedDeadline})
+		f.record(record.Tick{Outcome: record.MissedDeadline})
 		f.expect(time.Minute, "cronjob ns/nightly missed a run")
-		f.record(cronjob.Tick{Outcome: cronjob.Started, Result: cronjob.Failed}) // its Job is gone
+		f.record(record.Tick{Outcome: record.Started, Result: spec.Failed}) // its Job is gone
 		f.expect(2*time.Minute, "cronjob ns/nightly failed")
-		f.record(cronjob.Tick{Outcome: cronjob.Started, Result: cronjob.Failed})
-		f.run(cronjob.JobName("nightly", time.Now()), batchv1.JobFailed)
+		f.record(record.Tick{Outcome: record.Started, Result: spec.Failed})
+		f.run(spec.JobName("nightly", time.Now()), batchv1.JobFailed)
 		f.expect(2*time.Minute, "cronjob ns/nightly failed")
 	})
 }
 
 func TestMissedRunInACronJobHistoryIsReportedWithoutStoredText(t *testing.T) {
 	withNotifier(t, "repeatInterval: 0s", func(f *fixture) {
-		store := func(due time.Time, outcome cronjob.Outcome) {
-			tick := cronjob.Tick{Due: due, Through: due, Count: 1, Outcome: outcome, Detail: "call 555-0100"}
+		store := func(due time.Time, outcome record.Outcome) {
+			tick := record.Tick{Due: due, Through: due, Count: 1, Outcome: outcome, Detail: "call 555-0100"}
 			f.kube.Histories.Put(&v1alpha1.CronJobHistory{
-				ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "nightly", OwnerReferences: []metav1.OwnerReference{cronjob.FromBatch(f.cron).OwnerReference()}},
-				Ledger:     cronjob.Ledger{Until: due, Ticks: []cronjob.Tick{tick}}.Encode(f.cron.UID),
+				ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "nightly", OwnerReferences: []metav1.OwnerReference{spec.FromBatch(f.cron).OwnerReference()}},
+				Ledger:     record.Ledger{Until: due, Ticks: []record.Tick{tick}}.Encode(f.cron.UID),
 			})
 		}
-		store(time.Now().AddDate(1, 0, 0), cronjob.MissedLate)
+		store(time.Now().AddDate(1, 0, 0), record.MissedLate)
 		f.expect(time.Minute)
-		for _, outcome := range []cronjob.Outcome{cronjob.FailedStart, cronjob.MissedDeadline, cronjob.SkippedActive} {
+		for _, outcome := range []record.Outcome{record.FailedStart, record.MissedDeadline, record.SkippedActive} {
 			store(time.Now(), outcome)
 			if body := f.expect(2*time.Minute, "cronjob ns/nightly missed a run"); strings.Contains(body, "555") {
 				f.t.Errorf("the message quotes the history:\n%s", body)

@@ -17,7 +17,8 @@ import (
 
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/apis/volcano/flow"
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/core/diagnosis"
 	"github.com/drover-dev/drover/internal/core/job"
 	"github.com/drover-dev/drover/internal/core/pipeline"
@@ -26,7 +27,7 @@ import (
 // Annotations of workloads. A CronJob's apply to its Jobs.
 const (
 	// TargetsKey lists target names, separated by commas.
-	TargetsKey = cronjob.AnnotationNotify
+	TargetsKey = spec.AnnotationNotify
 	// AfterKey is the duration after which an unfinished run is reported.
 	AfterKey = "drover.dev/notify-after"
 )
@@ -71,9 +72,9 @@ type workload struct {
 	object            runtime.Object // only if it may need a diagnosis
 
 	// Of a CronJob that has targets.
-	cron   *cronjob.CronJob // only what StoredLedger needs
-	ledger string           // from which ticks were decoded
-	ticks  []cronjob.Tick
+	cron   *spec.CronJob // only what StoredLedger needs
+	ledger string        // from which ticks were decoded
+	ticks  []record.Tick
 	needs  []pipeline.Dependency
 }
 
@@ -205,9 +206,9 @@ func summarizeCronJob(c metav1.Object, cliKind, apiVersion string, template map[
 	w := newWorkload(c, cliKind, apiVersion, "CronJob")
 	if w.targets = strings.Trim(w.targets+","+limited(template[TargetsKey]), ","); w.targets != "" {
 		w.needs, _ = pipeline.CronJobAfter(c.GetAnnotations()) // its controller reports an invalid value
-		w.cron = &cronjob.CronJob{
+		w.cron = &spec.CronJob{
 			Name: w.Name, UID: w.UID, Volcano: apiVersion != "batch/v1",
-			Annotations: map[string]string{cronjob.LedgerAnnotation: c.GetAnnotations()[cronjob.LedgerAnnotation]},
+			Annotations: map[string]string{spec.LedgerAnnotation: c.GetAnnotations()[spec.LedgerAnnotation]},
 		}
 	}
 	return w

@@ -11,6 +11,10 @@ import (
 
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/graph"
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
+	"github.com/drover-dev/drover/internal/core/cronjob/view"
 	"github.com/drover-dev/drover/internal/core/pipeline"
 	"github.com/drover-dev/drover/internal/query/workload"
 )
@@ -18,12 +22,12 @@ import (
 // cronFacts is a CronJob with its parsed schedule and run history.
 type cronFacts struct {
 	ref       Ref // without UID
-	job       *cronjob.CronJob
-	rules     *cronjob.Rules
-	step      *cronjob.Step   // nil without start conditions
-	upstreams []*cronjob.Step // direct or not; set only in a snapshot, and only if one of them skips dates
-	succeeded cronjob.TimeSet // the scheduled times for which a Job has succeeded, also a retry or a backfill
-	history   []Run           // Archived is set for entries that stand for a Job
+	job       *spec.CronJob
+	rules     *spec.Rules
+	step      *graph.Step    // nil without start conditions
+	upstreams []*graph.Step  // direct or not; set only in a snapshot, and only if one of them skips dates
+	succeeded record.TimeSet // the scheduled times for which a Job has succeeded, also a retry or a backfill
+	history   []Run          // Archived is set for entries that stand for a Job
 
 	withHistory atomic.Pointer[cronFacts] // caches Index.withHistory
 }
@@ -44,22 +48,22 @@ func (ix *Index) withHistory(c *cronFacts) *cronFacts {
 	return merged
 }
 
-func (s *Source) readCron(kind *workload.Kind, job *cronjob.CronJob) *cronFacts {
+func (s *Source) readCron(kind *workload.Kind, job *spec.CronJob) *cronFacts {
 	c := &cronFacts{ref: Ref{Kind: kind.Name, Namespace: job.Namespace, Name: job.Name}, job: job}
 	c.rules = cronjob.Read(c.job, time.LoadLocation, s.Zone)
 	if c.rules.HasStartConditions() {
-		c.step = cronjob.NewStep(job, c.rules, nil)
+		c.step = graph.NewStep(job, c.rules, nil)
 	}
-	ledger, _ := cronjob.DecodeLedger(c.job.StoredLedger(), c.job.UID) // the controller replaces an invalid one
+	ledger, _ := record.DecodeLedger(record.Stored(c.job), c.job.UID) // the controller replaces an invalid one
 	c.succeeded = ledger.Results.Succeeded
 	for _, t := range ledger.Ticks {
-		r := Run{Ref: c.ref, State: tickState(t), Cause: t.Why(), Scheduled: t.Due, Start: t.Through, End: t.Through}
+		r := Run{Ref: c.ref, State: tickState(t), Cause: view.Why(t), Scheduled: t.Due, Start: t.Through, End: t.Through}
 		switch {
 		case r.State == "":
 			continue
-		case t.Outcome == cronjob.Started:
+		case t.Outcome == record.Started:
 			r.Kind, r.Name, r.Owner, r.Archived = kind.Cron.Jobs, t.Job(c.ref.Name), &c.ref, true
-			r.Start = t.Due.Add(c.rules.Offset() + max(0, t.Late))
+			r.Start = t.Due.Add(c.rules.Offset + max(0, t.Late))
 			r.End = r.Start.Add(t.Took)
 		case t.Count > 1:
 			r.Times, r.Cause = t.Count, fmt.Sprintf("%s (%d scheduled times in a row)", r.Cause, t.Count)
@@ -73,33 +77,33 @@ func (s *Source) readCron(kind *workload.Kind, job *cronjob.CronJob) *cronFacts 
 }
 
 // tickState returns "" for a scheduled time whose result is not known.
-func tickState(t cronjob.Tick) State {
+func tickState(t record.Tick) State {
 	switch t.Outcome {
-	case cronjob.Started:
+	case record.Started:
 		return resultState(t.Result)
-	case cronjob.Waiting:
+	case record.Waiting:
 		if t.WaitsForDependency() {
 			return Pending
 		}
 		return ""
-	case cronjob.Unobserved:
+	case record.Unobserved:
 		return ""
-	case cronjob.SkippedDependency:
+	case record.SkippedDependency:
 		return Missed
-	case cronjob.MissedAway, cronjob.MissedDeadline, cronjob.MissedLate, cronjob.FailedStart, cronjob.SkippedActive, cronjob.SkippedLimit:
+	case record.MissedAway, record.MissedDeadline, record.MissedLate, record.FailedStart, record.SkippedActive, record.SkippedLimit:
 		return Missed // as in notifications: a stuck run that blocks its successors is a problem
 	default:
 		return Skipped
 	}
 }
 
-func resultState(r cronjob.Result) State {
+func resultState(r spec.Result) State {
 	switch r {
-	case cronjob.Running:
+	case spec.Running:
 		return ""
-	case cronjob.Complete, cronjob.Result(batch.Completed):
+	case spec.Complete, spec.Result(batch.Completed):
 		return Succeeded
-	case cronjob.Replaced, cronjob.Gone:
+	case spec.Replaced, spec.Gone:
 		return Canceled
 	default:
 		return Failed
@@ -108,26 +112,26 @@ func resultState(r cronjob.Result) State {
 
 // next returns the first planned start after t, or the zero time.
 func (c *cronFacts) next(t time.Time) time.Time {
-	if c.job.Spec.Suspend || c.job.Deleting || c.rules.Schedule() == nil {
+	if c.job.Spec.Suspend || c.job.Deleting || c.rules.Schedule == nil {
 		return time.Time{}
 	}
-	t = t.Add(-c.rules.Offset())
-	due := c.rules.Schedule().Next(t)
-	if c.rules.Schedule().Every() > 0 { // counted from the last run
+	t = t.Add(-c.rules.Offset)
+	due := c.rules.Schedule.Next(t)
+	if c.rules.Schedule.Every() > 0 { // counted from the last run
 		due = workload.NextDue(c.job, c.rules, t)
 	}
 	if due = c.rules.FirstNotSkipped(due); len(c.upstreams) > 0 {
-		due = c.step.FirstNotSkipped(due, c.upstream)
+		due = view.FirstNotSkipped(c.step, due, c.upstream)
 	}
 	if due.IsZero() {
 		return due
 	}
-	return due.Add(c.rules.Offset())
+	return due.Add(c.rules.Offset)
 }
 
-// upstream is the cronjob.Steps function of c.upstreams.
-func (c *cronFacts) upstream(ref pipeline.Ref) *cronjob.Step {
-	if i := slices.IndexFunc(c.upstreams, func(s *cronjob.Step) bool { return s.Ref == ref }); i >= 0 {
+// upstream is the graph.Steps function of c.upstreams.
+func (c *cronFacts) upstream(ref pipeline.Ref) *graph.Step {
+	if i := slices.IndexFunc(c.upstreams, func(s *graph.Step) bool { return s.Ref == ref }); i >= 0 {
 		return c.upstreams[i]
 	}
 	return nil
@@ -141,20 +145,20 @@ func (c *cronFacts) after() []pipeline.Dependency {
 	return c.step.After
 }
 
-func skippedDates(c *cronjob.CronJob) string { return c.Annotations[pipeline.SkipDatesAnnotation] }
+func skippedDates(c *spec.CronJob) string { return c.Annotations[pipeline.SkipDatesAnnotation] }
 
 // calendar returns a text that is equal for CronJobs that skip the same dates.
 func (c *cronFacts) calendar() string {
 	parts := []string{skippedDates(c.job)}
 	for _, up := range c.upstreams {
-		parts = append(parts, up.Rules.Key(), skippedDates(up.CronJob))
+		parts = append(parts, up.Rules.Key, skippedDates(up.CronJob))
 	}
 	return strings.Join(parts, "|")
 }
 
 // timesSince returns how many of the scheduled times that r stands for are at or after since. r is an entry of c's history.
 func (c *cronFacts) timesSince(r *Run, since time.Time) int {
-	if s := c.rules.Schedule(); r.Times > 1 && r.Scheduled.Before(since) && s != nil {
+	if s := c.rules.Schedule; r.Times > 1 && r.Scheduled.Before(since) && s != nil {
 		return max(1, min(r.Times, s.Between(since.Add(-time.Nanosecond), r.Start).Count))
 	}
 	return max(1, r.Times)

@@ -27,6 +27,9 @@ import (
 	"github.com/drover-dev/drover/internal/archive"
 	"github.com/drover-dev/drover/internal/cli/clitest"
 	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
+	"github.com/drover-dev/drover/internal/core/cronjob/view"
 	"github.com/drover-dev/drover/internal/core/vcjob"
 	"github.com/drover-dev/drover/internal/query"
 	"github.com/drover-dev/drover/internal/query/workload"
@@ -88,10 +91,10 @@ func describeRuns(runs []query.Run) string {
 func backup() (c *batchv1.CronJob, first, second, last *batchv1.Job) {
 	at := func(hour time.Duration) time.Time { return clitest.Epoch.Add(hour * time.Hour) }
 	c = clitest.CronJob("backup", "0 * * * *", clitest.Ledger(
-		cronjob.Tick{Due: at(1), Outcome: cronjob.Started, Result: cronjob.Failed},
-		cronjob.Tick{Due: at(2), Outcome: cronjob.Started, Result: cronjob.Complete},
-		cronjob.Tick{Due: at(3), Outcome: cronjob.MissedAway},
-		cronjob.Tick{Due: at(4), Outcome: cronjob.Started, Result: cronjob.Failed},
+		record.Tick{Due: at(1), Outcome: record.Started, Result: spec.Failed},
+		record.Tick{Due: at(2), Outcome: record.Started, Result: spec.Complete},
+		record.Tick{Due: at(3), Outcome: record.MissedAway},
+		record.Tick{Due: at(4), Outcome: record.Started, Result: spec.Failed},
 	))
 	return c, finished(c, time.Hour, clitest.Failed), finished(c, 2*time.Hour, clitest.Complete), finished(c, 4*time.Hour, clitest.Failed)
 }
@@ -220,7 +223,7 @@ func TestAQueueShowsItsUsageAndWhoWaits(t *testing.T) {
 }
 
 func TestRunBlockedByAnActiveJobCountsAsMissed(t *testing.T) {
-	c := clitest.CronJob("backup", "0 * * * *", clitest.Ledger(cronjob.Tick{Due: clitest.Epoch.Add(time.Hour), Outcome: cronjob.SkippedActive}))
+	c := clitest.CronJob("backup", "0 * * * *", clitest.Ledger(record.Tick{Due: clitest.Epoch.Add(time.Hour), Outcome: record.SkippedActive}))
 	o, err := newIndex(t, fake.NewClientset(c)).Overview(t.Context(), query.Filter{})
 	must(t, err)
 	if o.Counts[query.Missed] != 1 || len(o.Problems) != 1 {
@@ -254,7 +257,7 @@ func TestAJobThatAPolicyAbortedIsAFailure(t *testing.T) {
 
 func TestRunsOfTheBuiltInControllerComeFromTheCronJobHistory(t *testing.T) {
 	c, _, _, _ := backup()
-	history := cronjob.NextHistory(cronjob.FromBatch(clitest.CronJob(c.Name, c.Spec.Schedule)), cronjob.Observer, c.Annotations[cronjob.LedgerAnnotation])
+	history := cronjob.NextHistory(spec.FromBatch(clitest.CronJob(c.Name, c.Spec.Schedule)), spec.Observer, c.Annotations[spec.LedgerAnnotation])
 	c.Annotations = nil
 	client := fakecrd.Wrap(fake.NewClientset(c))
 	client.Histories.Put(history)
@@ -264,7 +267,7 @@ func TestRunsOfTheBuiltInControllerComeFromTheCronJobHistory(t *testing.T) {
 		t.Errorf("runs %q, want %q", got, want)
 	}
 	shown := workload.ListHistories(t.Context(), client, "").Apply(c)
-	if cells := workload.CronJobCells(cronjob.FromBatch(shown.(*batchv1.CronJob)), noon, cronjob.NewPipelines(nil).Step); !slices.Contains(cells, "Failed") {
+	if cells := workload.CronJobCells(spec.FromBatch(shown.(*batchv1.CronJob)), noon, view.NewPipelines(nil).Step); !slices.Contains(cells, "Failed") {
 		t.Errorf("the cells %q lack the last result", cells)
 	}
 }

@@ -19,7 +19,8 @@ import (
 	"k8s.io/client-go/kubernetes/fake"
 
 	"github.com/drover-dev/drover/internal/cli/clitest"
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/core/job"
 	"github.com/drover-dev/drover/internal/core/pipeline"
 	"github.com/drover-dev/drover/internal/query"
@@ -107,14 +108,14 @@ func TestListsContainOnlyPermittedNamespacesAndKinds(t *testing.T) {
 }
 
 func TestSchedulesCanBeSortedAndFilteredByStatus(t *testing.T) {
-	ran := func(at time.Duration, result cronjob.Result) clitest.CronJobOption {
-		return clitest.Ledger(cronjob.Tick{Due: hour(at), Outcome: cronjob.Started, Result: result})
+	ran := func(at time.Duration, result spec.Result) clitest.CronJobOption {
+		return clitest.Ledger(record.Tick{Due: hour(at), Outcome: record.Started, Result: result})
 	}
-	paused, builtIn := clitest.CronJob("paused", "0 * * * *", ran(1, cronjob.Failed)), clitest.CronJob("deleted-job", "0 5 * * *", clitest.LastScheduled(5*time.Hour))
+	paused, builtIn := clitest.CronJob("paused", "0 * * * *", ran(1, spec.Failed)), clitest.CronJob("deleted-job", "0 5 * * *", clitest.LastScheduled(5*time.Hour))
 	paused.Spec.Suspend = new(true)
 	ix := newIndex(t, fake.NewClientset(paused, builtIn, clitest.CronJob("new", "30 12 * * *"),
-		clitest.CronJob("good", "0 3,14 * * *", ran(3, cronjob.Complete)), clitest.CronJob("bad", "0 2 * * *", ran(2, cronjob.Failed)),
-		clitest.CronJob("late", "0 4 * * *", clitest.Ledger(cronjob.Tick{Due: hour(4), Outcome: cronjob.MissedAway})),
+		clitest.CronJob("good", "0 3,14 * * *", ran(3, spec.Complete)), clitest.CronJob("bad", "0 2 * * *", ran(2, spec.Failed)),
+		clitest.CronJob("late", "0 4 * * *", clitest.Ledger(record.Tick{Due: hour(4), Outcome: record.MissedAway})),
 	), finished(builtIn, 5*time.Hour, clitest.Failed))
 	for want, f := range map[string]query.Filter{
 		"bad deleted-job good late new paused": {},
@@ -254,13 +255,13 @@ func TestTheEndIsEstimatedFromTheSuccessfulRunsThatTookLonger(t *testing.T) {
 }
 
 func TestAPipelineIsAGridOfStepsByScheduledTimes(t *testing.T) {
-	started := func(at time.Duration, result cronjob.Result) cronjob.Tick {
-		return cronjob.Tick{Due: hour(at), Outcome: cronjob.Started, Result: result}
+	started := func(at time.Duration, result spec.Result) record.Tick {
+		return record.Tick{Due: hour(at), Outcome: record.Started, Result: result}
 	}
 	after := func(names string) clitest.CronJobOption { return clitest.Annotated(pipeline.AfterAnnotation, names) }
-	extract := clitest.CronJob("extract", "0 1,5,9 * * *", clitest.Ledger(started(5, cronjob.Complete), started(9, cronjob.Failed)))
+	extract := clitest.CronJob("extract", "0 1,5,9 * * *", clitest.Ledger(started(5, spec.Complete), started(9, spec.Failed)))
 	load := clitest.CronJob("load", "0 1,5,9 * * *", after("cronjob/extract"),
-		clitest.Ledger(cronjob.Tick{Due: hour(1), Outcome: cronjob.SkippedDependency}, started(5, cronjob.Complete), cronjob.Tick{Due: hour(9), Outcome: cronjob.Waiting}))
+		clitest.Ledger(record.Tick{Due: hour(1), Outcome: record.SkippedDependency}, started(5, spec.Complete), record.Tick{Due: hour(9), Outcome: record.Waiting}))
 	failed := finished(extract, 9*time.Hour, clitest.Failed)
 	ix := newIndex(t, fake.NewClientset(extract, load, failed, clitest.Pod(failed, "p", clitest.Ended(3)), clitest.CronJob("alone", "0 9 * * *"),
 		clitest.CronJob("a", "0 9 * * *", after("cronjob/b, cronjob/typo")), clitest.CronJob("b", "0 9 * * *", after("cronjob/a")),

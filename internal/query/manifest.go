@@ -18,7 +18,7 @@ import (
 
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/archive"
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/core/diagnosis"
 	"github.com/drover-dev/drover/internal/query/workload"
 )
@@ -33,7 +33,7 @@ const (
 func manifestOf(w *Workload) (string, error) {
 	object := archive.Sanitize(w.Object).(workload.Object)
 	object.GetObjectKind().SetGroupVersionKind(workload.Lookup(w.Kind).GroupVersionKind)
-	delete(object.GetAnnotations(), cronjob.LedgerAnnotation) // the page shows it as the list of runs
+	delete(object.GetAnnotations(), spec.LedgerAnnotation) // the page shows it as the list of runs
 	data, err := yaml.Marshal(object)
 	if err != nil {
 		return "", fmt.Errorf("encoding its manifest: %w", err)

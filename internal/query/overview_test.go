@@ -20,7 +20,8 @@ import (
 
 	"github.com/drover-dev/drover/internal/archive"
 	"github.com/drover-dev/drover/internal/cli/clitest"
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/core/diagnosis"
 	"github.com/drover-dev/drover/internal/core/job"
 	"github.com/drover-dev/drover/internal/core/pipeline"
@@ -57,8 +58,8 @@ func TestOverviewLeadsWithWhatIsBrokenNow(t *testing.T) {
 	c := clitest.CronJob("c", "0 * * * *")
 	backfill := finished(c, h, clitest.Complete)
 	backfill.Status.StartTime = new(metav1.NewTime(hour(5)))
-	weekly := func(result cronjob.Result) runtime.Object {
-		return clitest.CronJob("weekly", "0 0 * * 3", clitest.Ledger(cronjob.Tick{Due: hour(-72), Outcome: cronjob.Started, Result: result}))
+	weekly := func(result spec.Result) runtime.Object {
+		return clitest.CronJob("weekly", "0 0 * * 3", clitest.Ledger(record.Tick{Due: hour(-72), Outcome: record.Started, Result: result}))
 	}
 	type objects = []runtime.Object
 	for name, tc := range map[string]struct {
@@ -90,8 +91,8 @@ func TestOverviewLeadsWithWhatIsBrokenNow(t *testing.T) {
 			live: objects{ranAt("j", 3*h, clitest.Failed), ranAt("again", 2*h, clitest.Complete, retryOf, "j")}, want: []string{"j failed"},
 		},
 		"a deleted CronJob is no longer broken":     {deleted: objects{finished(c, h, clitest.Failed)}, want: []string{"c failed removed"}},
-		"a CronJob stays broken after 24 hours":     {live: objects{weekly(cronjob.Failed)}, want: []string{"weekly failed"}},
-		"a CronJob that succeeded is not a problem": {live: objects{weekly(cronjob.Complete)}},
+		"a CronJob stays broken after 24 hours":     {live: objects{weekly(spec.Failed)}, want: []string{"weekly failed"}},
+		"a CronJob that succeeded is not a problem": {live: objects{weekly(spec.Complete)}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			o, err := newIndex(t, fake.NewClientset(tc.live...), tc.deleted...).Overview(t.Context(), query.Filter{})
@@ -160,9 +161,9 @@ func TestARetryingRunIsStillRunningAndHidesNoFailure(t *testing.T) {
 }
 
 func TestMissedCountIsTheNumberOfRunsInTheLastDay(t *testing.T) {
-	for want, tick := range map[int]cronjob.Tick{
-		11: {Due: hour(1), Through: hour(11), Count: 11, Outcome: cronjob.MissedAway},
-		15: {Due: hour(-20), Through: hour(2), Count: 23, Outcome: cronjob.MissedAway},
+	for want, tick := range map[int]record.Tick{
+		11: {Due: hour(1), Through: hour(11), Count: 11, Outcome: record.MissedAway},
+		15: {Due: hour(-20), Through: hour(2), Count: 23, Outcome: record.MissedAway},
 	} {
 		o, err := newIndex(t, fake.NewClientset(clitest.CronJob("c", "0 * * * *", clitest.Ledger(tick)))).Overview(t.Context(), query.Filter{})
 		must(t, err)
@@ -220,8 +221,8 @@ func TestHealthNamesUndefinedTargetsOnlyInPermittedNamespaces(t *testing.T) {
 		ObjectMeta: metav1.ObjectMeta{Namespace: metav1.NamespaceSystem, Name: health.ConfigMapName},
 		Data:       map[string]string{health.DataKey: `{"targets":{"ops":{}}}`},
 	}
-	ix := newIndex(t, fake.NewClientset(report, clitest.CronJob("good", "@daily", clitest.Annotated(cronjob.AnnotationNotify, "ops")),
-		clitest.CronJob("typo", "@daily", clitest.Annotated(cronjob.AnnotationNotify, "opps"))))
+	ix := newIndex(t, fake.NewClientset(report, clitest.CronJob("good", "@daily", clitest.Annotated(spec.AnnotationNotify, "ops")),
+		clitest.CronJob("typo", "@daily", clitest.Annotated(spec.AnnotationNotify, "opps"))))
 	if got := ix.Health(t.Context(), query.Filter{}).Warnings; len(got) != 1 || !strings.Contains(got[0], "cronjob/typo") {
 		t.Errorf("warnings %q, want one about cronjob/typo", got)
 	}

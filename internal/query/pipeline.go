@@ -15,7 +15,10 @@ import (
 	"github.com/drover-dev/drover/internal/apis/drover/v1alpha1"
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/archive"
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/graph"
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
+	"github.com/drover-dev/drover/internal/core/cronjob/view"
 	"github.com/drover-dev/drover/internal/core/pipeline"
 	"github.com/drover-dev/drover/internal/kubeclient/droverclient"
 	"github.com/drover-dev/drover/internal/query/workload"
@@ -59,7 +62,7 @@ type Cell struct {
 
 // cronChild is a Job that runs for a CronJob: its own, or a retry of one.
 type cronChild struct {
-	cronjob.Child
+	spec.Child
 	cron Ref
 }
 
@@ -75,9 +78,9 @@ func cronChildOf(o metav1.Object, owner *Ref) *cronChild {
 	}
 	switch j := o.(type) {
 	case *batchv1.Job:
-		c.Child = cronjob.ChildFromBatch(j)
+		c.Child = spec.ChildFromBatch(j)
 	case *batch.Job:
-		c.Child = cronjob.ChildFromVolcano(j)
+		c.Child = spec.ChildFromVolcano(j)
 	}
 	return &c
 }
@@ -95,7 +98,7 @@ func (ix *Index) Pipeline(ctx context.Context, ref Ref, f Filter) (*Pipeline, er
 	}
 	ctx, warnings := CollectWarnings(ctx)
 	backfills, _, backfillErr := droverclient.Backfills(ix.Client).List(ctx, ref.Namespace, metav1.ListOptions{})
-	pipelines, anchor := cronjob.NewPipelines(ix.pipelineSteps(s, backfills)), pipeline.Ref{Kind: ref.Kind, Name: ref.Name}
+	pipelines, anchor := view.NewPipelines(ix.pipelineSteps(s, backfills)), pipeline.Ref{Kind: ref.Kind, Name: ref.Name}
 	own := pipelines.Step(anchor)
 	until := ix.Clock.Now()
 	if !f.Until.IsZero() && f.Until.Before(until) {
@@ -104,9 +107,9 @@ func (ix *Index) Pipeline(ctx context.Context, ref Ref, f Filter) (*Pipeline, er
 	p := &Pipeline{Ref: ref, Times: page(own.Times(until, f.Limit), 0, 0)}
 	members := pipelines.Of(anchor)
 	if members == nil {
-		members = []cronjob.Member{{Ref: anchor, Step: own}}
+		members = []view.Member{{Ref: anchor, Step: own}}
 	}
-	columns := make([][]cronjob.StepRun, len(p.Times))
+	columns := make([][]view.StepRun, len(p.Times))
 	for i, t := range p.Times {
 		columns[i] = pipelines.Runs(anchor, t)
 	}
@@ -128,8 +131,8 @@ func (ix *Index) Pipeline(ctx context.Context, ref Ref, f Filter) (*Pipeline, er
 }
 
 // pipelineSteps returns a step for each CronJob of s, which holds one namespace.
-func (ix *Index) pipelineSteps(s *snapshot, backfills []*v1alpha1.Backfill) (steps []*cronjob.Step) {
-	children := map[Ref][]cronjob.Child{}
+func (ix *Index) pipelineSteps(s *snapshot, backfills []*v1alpha1.Backfill) (steps []*graph.Step) {
+	children := map[Ref][]spec.Child{}
 	for _, e := range s.entries {
 		if e.child != nil {
 			children[e.child.cron] = append(children[e.child.cron], e.child.Child)
@@ -138,12 +141,12 @@ func (ix *Index) pipelineSteps(s *snapshot, backfills []*v1alpha1.Backfill) (ste
 	for _, c := range s.crons {
 		job := *c.job
 		job.Attach(ix.histories.Get(job.Namespace, job.HistoryName()), backfills)
-		steps = append(steps, cronjob.NewStep(&job, c.rules, children[c.ref]))
+		steps = append(steps, graph.NewStep(&job, c.rules, children[c.ref]))
 	}
 	return steps
 }
 
-func describeStep(namespace string, m cronjob.Member, cycle []pipeline.Ref) PipelineStep {
+func describeStep(namespace string, m view.Member, cycle []pipeline.Ref) PipelineStep {
 	step := PipelineStep{Ref: Ref{Kind: m.Ref.Kind, Namespace: namespace, Name: m.Ref.Name}, After: []Upstream{}, Cells: []Cell{}, Actions: []string{}}
 	if m.Step == nil {
 		step.Missing, step.Problem = true, "it does not exist"
@@ -179,21 +182,21 @@ func (ix *Index) jobsOfStep(ctx context.Context, s *snapshot, cron Ref, since ti
 	return jobs
 }
 
-var cellStates = map[cronjob.RunState]State{
-	cronjob.RunSucceeded: Succeeded, cronjob.RunFailed: Failed, cronjob.RunRunning: Running, cronjob.RunWaiting: Pending,
-	cronjob.RunPending: Upcoming, cronjob.RunSkipped: Skipped, cronjob.RunMissed: Missed,
+var cellStates = map[record.RunState]State{
+	record.RunSucceeded: Succeeded, record.RunFailed: Failed, record.RunRunning: Running, record.RunWaiting: Pending,
+	record.RunPending: Upcoming, record.RunSkipped: Skipped, record.RunMissed: Missed,
 }
 
 // missedOutcomes are the skips that a user did not request, which count as missed, as in tickState.
-var missedOutcomes = []cronjob.Outcome{cronjob.SkippedDependency, cronjob.SkippedActive, cronjob.SkippedLimit}
+var missedOutcomes = []record.Outcome{record.SkippedDependency, record.SkippedActive, record.SkippedLimit}
 
 // cellOf takes the state from the CronJob's history, as its controller does, and adds the diagnosis of the Job.
-func (ix *Index) cellOf(ctx context.Context, s *snapshot, step Ref, r cronjob.StepRun, jobs []Run) Cell {
+func (ix *Index) cellOf(ctx context.Context, s *snapshot, step Ref, r view.StepRun, jobs []Run) Cell {
 	cell := Cell{Scheduled: r.Time, State: cellStates[r.State], Outcome: r.Outcome}
 	if r.Cause != nil {
 		cell.Cause = r.Cause.String()
 	}
-	if r.State == cronjob.RunSkipped && slices.ContainsFunc(missedOutcomes, func(o cronjob.Outcome) bool { return cronjob.Tick{Outcome: o}.String() == r.Outcome }) {
+	if r.State == record.RunSkipped && slices.ContainsFunc(missedOutcomes, func(o record.Outcome) bool { return record.Tick{Outcome: o}.String() == r.Outcome }) {
 		cell.State = Missed
 	}
 	var job *Run

@@ -14,7 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/core/job"
 	"github.com/drover-dev/drover/internal/notify/health"
 	"github.com/drover-dev/drover/internal/query/workload"
@@ -98,7 +98,7 @@ func (s *Source) notificationProblems(ctx context.Context, w *Workload) []string
 }
 
 func selectsTargets(o metav1.Object) bool {
-	return slices.ContainsFunc(notifyAnnotations(o), func(a map[string]string) bool { return a[cronjob.AnnotationNotify] != "" })
+	return slices.ContainsFunc(notifyAnnotations(o), func(a map[string]string) bool { return a[spec.AnnotationNotify] != "" })
 }
 
 // notifyAnnotations returns the annotations that can select targets for o.

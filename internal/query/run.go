@@ -12,7 +12,7 @@ import (
 
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/archive"
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/core/diagnosis"
 	"github.com/drover-dev/drover/internal/core/job"
 	"github.com/drover-dev/drover/internal/core/vcjob"
@@ -29,7 +29,7 @@ func liveRun(kind *workload.Kind, o workload.Object) Run {
 		Ref:   Ref{Kind: kind.Name, Namespace: o.GetNamespace(), Name: o.GetName(), UID: string(o.GetUID())},
 		State: stateOf(summary), Progress: summary.Done, Start: cmp.Or(summary.Started, o.GetCreationTimestamp().Time), Owner: ownerOf(o),
 		RetryOf: o.GetAnnotations()[job.RetryOfAnnotation], RerunOf: o.GetAnnotations()[job.RerunOfAnnotation],
-		Scheduled: scheduledTime(o), Backfill: o.GetLabels()[cronjob.BackfillAnnotation] != "",
+		Scheduled: scheduledTime(o), Backfill: o.GetLabels()[spec.BackfillAnnotation] != "",
 	}
 	if r.State != Succeeded && r.State != Running {
 		r.Cause = summary.Message
@@ -89,7 +89,7 @@ func archivedRun(a *archive.Run) Run {
 	}
 	if a.OwnerKind != "" {
 		r.Owner = &Ref{Kind: a.OwnerKind, Namespace: a.Namespace, Name: a.OwnerName}
-		due, backfill := cronjob.ParseJobName(a.OwnerName, a.Name)
+		due, backfill := spec.ParseJobName(a.OwnerName, a.Name)
 		if r.Owner.isCron() { // records of schema 1 have the scheduled time only in their name
 			r.Scheduled, r.Backfill = cmp.Or(r.Scheduled, due), backfill
 		}

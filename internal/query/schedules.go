@@ -175,7 +175,7 @@ func countStarts(crons []*cronFacts, now time.Time) (starts [7][24]int) {
 	alike := map[pattern][]*cronFacts{} // many CronJobs share a schedule
 	for _, c := range crons {
 		if first := c.next(now); !first.IsZero() {
-			p := pattern{c.rules.Key(), c.rules.Schedule().Zone().String(), c.calendar(), c.rules.Offset(), first.Unix()}
+			p := pattern{c.rules.Key, c.rules.Schedule.Zone().String(), c.calendar(), c.rules.Offset, first.Unix()}
 			alike[p] = append(alike[p], c)
 		}
 	}
@@ -184,7 +184,7 @@ func countStarts(crons []*cronFacts, now time.Time) (starts [7][24]int) {
 		for t := group[0].next(now); !t.IsZero() && !t.After(end); {
 			t = t.In(now.Location())
 			last := t.Add(min(end.Sub(t), time.Duration(3599-60*t.Minute()-t.Second())*time.Second)) // of this hour
-			more := group[0].rules.Schedule().Between(t.Add(-p.offset), last.Add(-p.offset)).Count
+			more := group[0].rules.Schedule.Between(t.Add(-p.offset), last.Add(-p.offset)).Count
 			starts[t.Weekday()][t.Hour()] += (1 + more) * len(group)
 			t = group[0].next(last)
 		}

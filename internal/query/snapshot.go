@@ -11,7 +11,8 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/graph"
+	"github.com/drover-dev/drover/internal/core/cronjob/view"
 	"github.com/drover-dev/drover/internal/core/diagnosis"
 	"github.com/drover-dev/drover/internal/core/pipeline"
 )
@@ -84,13 +85,13 @@ func (s *snapshot) linkSkippedDates() {
 		if len(c.after()) == 0 {
 			continue
 		}
-		upstreams := c.step.Upstreams(func(ref pipeline.Ref) *cronjob.Step {
+		upstreams := view.Upstreams(c.step, func(ref pipeline.Ref) *graph.Step {
 			if up := s.cron(Ref{Kind: ref.Kind, Namespace: c.ref.Namespace, Name: ref.Name}); up != nil {
 				return up.step
 			}
 			return nil
 		})
-		if slices.ContainsFunc(upstreams, func(up *cronjob.Step) bool { return skippedDates(up.CronJob) != "" }) {
+		if slices.ContainsFunc(upstreams, func(up *graph.Step) bool { return skippedDates(up.CronJob) != "" }) {
 			s.crons[i] = &cronFacts{ref: c.ref, job: c.job, rules: c.rules, step: c.step, upstreams: upstreams, succeeded: c.succeeded, history: c.history}
 			s.cronIndex[c.ref] = s.crons[i]
 		}

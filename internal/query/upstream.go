@@ -11,7 +11,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/backfill"
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/core/cronjob/view"
 	"github.com/drover-dev/drover/internal/core/diagnosis"
 	"github.com/drover-dev/drover/internal/core/pipeline"
 	"github.com/drover-dev/drover/internal/core/pipeline/start"
@@ -109,8 +111,8 @@ func (s *Source) addWaitingRuns(ctx context.Context, r *explain.Report, w *Workl
 	}
 	runs := pipelines.Waiting(ref)
 	if step := pipelines.Step(ref); step != nil {
-		for _, run := range step.BlockedBackfillRuns(pipelines.Step, cronjob.MaxBackfillRuns) {
-			if run.State == cronjob.RunWaiting && !slices.ContainsFunc(runs, func(r cronjob.StepRun) bool { return r.Time.Equal(run.Time) }) {
+		for _, run := range view.BlockedBackfillRuns(step, pipelines.Step, backfill.MaxRuns) {
+			if run.State == record.RunWaiting && !slices.ContainsFunc(runs, func(r view.StepRun) bool { return r.Time.Equal(run.Time) }) {
 				runs = append(runs, run)
 			}
 		}
@@ -129,7 +131,7 @@ func (s *Source) addWaitingRuns(ctx context.Context, r *explain.Report, w *Workl
 			break
 		}
 		cause := run.Cause
-		if cause == nil || cause.Reason == cronjob.CauseMissing && len(cause.Path) <= 2 {
+		if cause == nil || cause.Reason == record.CauseMissing && len(cause.Path) <= 2 {
 			continue
 		}
 		through := ""

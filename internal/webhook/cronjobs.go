@@ -9,7 +9,7 @@ import (
 	admissionv1 "k8s.io/api/admission/v1"
 
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 )
 
 // VCCronJobs returns the webhook for Volcano CronJobs.
@@ -26,7 +26,7 @@ func VCCronJobs() []Webhook {
 			if c.Name == "" && c.GenerateName != "" { // the API server generates the name after admission
 				c.Name = c.GenerateName + "xxxxx"
 			}
-			return Answer{Problems: cronjob.ValidateVolcano(c, time.LoadLocation), Warnings: annotationWarnings(c, r)}, nil
+			return Answer{Problems: spec.ValidateVolcano(c, time.LoadLocation), Warnings: annotationWarnings(c, r)}, nil
 		},
 	}}
 }

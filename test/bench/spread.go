@@ -14,7 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/core/schedule"
 )
 
@@ -37,7 +37,7 @@ func (c *cluster) spreadCronJobs(ctx context.Context) (_ []metric, err error) {
 	names, begin := numbered("hourly", c.hourlyCronJobs), firstScheduledTime(c.hourlyCronJobs)
 	err = forEach(names, func(name string) error {
 		_, err := c.client.BatchV1().CronJobs(loadNamespace).Create(ctx, &batchv1.CronJob{
-			ObjectMeta: metav1.ObjectMeta{Name: name, Annotations: map[string]string{cronjob.AnnotationSpread: "1h"}},
+			ObjectMeta: metav1.ObjectMeta{Name: name, Annotations: map[string]string{spec.AnnotationSpread: "1h"}},
 			Spec:       batchv1.CronJobSpec{Schedule: everyMinuteFrom(begin, 1), JobTemplate: batchv1.JobTemplateSpec{Spec: jobSpec(0)}},
 		}, metav1.CreateOptions{})
 		return err

@@ -18,7 +18,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 
 	"github.com/drover-dev/drover/internal/apis/drover/v1alpha1"
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/backfill"
 	"github.com/drover-dev/drover/internal/kubeclient/droverclient"
 	"github.com/drover-dev/drover/internal/testutil/testcluster"
 )
@@ -29,7 +29,7 @@ func awaitBackfill(t *testing.T, p *testcluster.Cluster, namespace string, want 
 	var list []*v1alpha1.Backfill
 	await(t, p, "the Backfill to finish", func(kube kubernetes.Interface) (_ bool, err error) {
 		list, _, err = droverclient.Backfills(kube).List(t.Context(), namespace, metav1.ListOptions{})
-		return len(list) == 1 && cronjob.IsSettled(list[0]), err
+		return len(list) == 1 && backfill.IsSettled(list[0]), err
 	})
 	if list[0].Status.Phase != want {
 		t.Fatalf("the Backfill has the status %+v, want %s", list[0].Status, want)

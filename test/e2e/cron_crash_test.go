@@ -16,6 +16,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/testutil/testcluster"
 )
 
@@ -147,11 +148,11 @@ func checkCronRecords(t *testing.T, client kubernetes.Interface, begin, until ti
 	outcomes := map[string]string{}
 	for i := range list.Items {
 		c := &list.Items[i]
-		facts := cronjob.FromBatch(c)
+		facts := spec.FromBatch(c)
 		o := cronjob.Observed{CronJob: facts, Rules: cronjob.Read(facts, time.LoadLocation, time.UTC), Now: time.Now(), Options: cronjob.DefaultOptions()}
 		for k := range jobs.Items {
 			if metav1.IsControlledBy(&jobs.Items[k], c) {
-				o.Children = append(o.Children, cronjob.ChildFromBatch(&jobs.Items[k]))
+				o.Children = append(o.Children, spec.ChildFromBatch(&jobs.Items[k]))
 			}
 		}
 		for _, tick := range cronjob.History(o) {

@@ -14,7 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/wait"
 
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/testutil/testcluster"
 )
 
@@ -70,7 +70,7 @@ func TestCronJobsNextToTheBuiltInController(t *testing.T) {
 	last := time.Now().Add(-210 * time.Minute)
 	cli.backdate("cronjob/observed", last)
 	cli.backdate("cronjob/adopted", last)
-	name := func(cron string, hours time.Duration) string { return cronjob.JobName(cron, last.Add(hours*time.Hour)) }
+	name := func(cron string, hours time.Duration) string { return spec.JobName(cron, last.Add(hours*time.Hour)) }
 	r := in.startDrover("--manage=marked", "--leader-elect=false")
 
 	cli.await("scheduled by the built-in controller.*"+name("observed", 3)+"; Complete.*catch-up has no effect", "explain", "cronjob/observed")

@@ -12,7 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 )
 
 var faultJobsFlag = flag.Int("fault-jobs", 30, "Jobs in each test with API faults; make test-long uses more")
@@ -143,7 +143,7 @@ func TestJobsContinueWhileWebhooksAreDown(t *testing.T) {
 	x.start()
 	x.submit(0, sets)
 	x.eventually("the flow to complete", func() bool { return x.phase(cronNamespace, "flow-second") == batch.Completed })
-	x.eventually("the Job of the CronJob to complete", func() bool { return x.phase(cronNamespace, cronjob.JobName("timed", x.volcanoDue)) == batch.Completed })
+	x.eventually("the Job of the CronJob to complete", func() bool { return x.phase(cronNamespace, spec.JobName("timed", x.volcanoDue)) == batch.Completed })
 	x.awaitEnd()
 	x.checkEnd(0)
 	x.checkRan("flow-first", 1)

@@ -7,7 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/backfill"
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/manager/config"
 )
 
@@ -26,8 +28,8 @@ func cronJob(minutes, annotations, spec, jobSpec string, ends ...string) string 
 
 const (
 	adopted = "drover.dev/scheduled-by: drover"
-	// backfill requests the runs of two days, one at a time.
-	backfill = `{apiVersion: drover.dev/v1alpha1, kind: Backfill, metadata: {name: b},
+	// twoDays requests the runs of two days, one at a time.
+	twoDays = `{apiVersion: drover.dev/v1alpha1, kind: Backfill, metadata: {name: b},
 		spec: {cronJobRef: {name: a}, from: "2026-02-27T00:00:00Z", to: "2026-02-28T23:59:00Z", maxParallel: 1}}`
 )
 
@@ -114,7 +116,7 @@ var singleCronJobScenarios = []*scenario{
 	},
 	{
 		name: "backfill-history-limit-0", config: controllers("job", "cronjob"),
-		script: applying(cronJob("0", "", "suspend: true, successfulJobsHistoryLimit: 0,", ""), backfill),
+		script: applying(cronJob("0", "", "suspend: true, successfulJobsHistoryLimit: 0,", ""), twoDays),
 		want:   []string{"Backfill/b: Succeeded succeeded=2"},
 	},
 	{
@@ -122,9 +124,9 @@ var singleCronJobScenarios = []*scenario{
 		script: func(r *run) {
 			r.apply(cronJob("0", "", "suspend: true, successfulJobsHistoryLimit: 0,", ""))
 			due := start.Truncate(time.Hour).AddDate(0, 0, -1)
-			b := cronjob.Backfill{UID: r.object("CronJob/a").GetUID(), ID: 1, MaxParallel: 1, Pending: cronjob.Times{due}}
+			b := backfill.State{UID: r.object("CronJob/a").GetUID(), ID: 1, MaxParallel: 1, Pending: record.Times{due}}
 			b.Covered = [][2]int64{{due.Unix(), due.Unix()}}
-			r.patch("CronJob/a", fmt.Sprintf("metadata: {annotations: {%s: %q}}", cronjob.BackfillAnnotation, b.Encode()))
+			r.patch("CronJob/a", fmt.Sprintf("metadata: {annotations: {%s: %q}}", spec.BackfillAnnotation, b.Encode()))
 		},
 		want: []string{"Backfill/a-b1-", "ran a-b1-29538000: [0]"},
 	},
@@ -132,7 +134,7 @@ var singleCronJobScenarios = []*scenario{
 		name: "backfill-kubectl-replace", config: controllers("job", "cronjob"),
 		script: func(r *run) {
 			manifest := cronJob("0", "", "suspend: true,", "ttlSecondsAfterFinished: 0,")
-			r.apply(manifest, backfill)
+			r.apply(manifest, twoDays)
 			r.await("ran a-b1-29536560:")
 			r.replace(manifest)
 		},

@@ -18,7 +18,8 @@ import (
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/apis/volcano/flow"
 	"github.com/drover-dev/drover/internal/apis/volcano/scheduling"
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/core/job"
 	"github.com/drover-dev/drover/internal/core/vcjob"
 	"github.com/drover-dev/drover/internal/testutil/simulate"
@@ -166,7 +167,7 @@ func describeCronJob(o simulate.Object, active int, lastSchedule, lastSuccess *m
 	if lastSuccess != nil {
 		text += " succeeded"
 	}
-	if stored := o.GetAnnotations()[cronjob.LedgerAnnotation]; stored != "" {
+	if stored := o.GetAnnotations()[spec.LedgerAnnotation]; stored != "" {
 		text += " history=" + describeLedger(stored, o.GetUID())
 	}
 	return text
@@ -174,7 +175,7 @@ func describeCronJob(o simulate.Object, active int, lastSchedule, lastSuccess *m
 
 // describeLedger lists each scheduled time with the letter of its outcome, and the result of its Job.
 func describeLedger(stored string, cronJob types.UID) string {
-	ledger, err := cronjob.DecodeLedger(stored, cronJob)
+	ledger, err := record.DecodeLedger(stored, cronJob)
 	if err != nil {
 		return err.Error()
 	}

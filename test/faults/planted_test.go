@@ -65,9 +65,9 @@ var plantedBugs = []plantedBug{
 		"if !unchanged {", "if !unchanged && !BUG {", "",
 	},
 	{
-		"unseen-upstream-job-counts-as-success", "cronjob-after", "core/cronjob",
-		"return record{state: stateOf(t.Result), job: name, tick: *t}",
-		"if BUG && t.Result == Running { return record{state: RunSucceeded} }; return record{state: stateOf(t.Result), job: name, tick: *t}",
+		"unseen-upstream-job-counts-as-success", "cronjob-after", "core/cronjob/graph",
+		"return record.Run{State: record.StateOf(t.Result), Job: name, Tick: *t}",
+		"if BUG && t.Result == spec.Running { return record.Run{State: record.RunSucceeded} }; return record.Run{State: record.StateOf(t.Result), Job: name, Tick: *t}",
 		"exists before its upstream has succeeded",
 	},
 	{

@@ -12,6 +12,8 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 )
 
 // CronJobOption modifies a CronJob fixture.
@@ -52,7 +54,7 @@ func Annotated(key, value string) CronJobOption {
 }
 
 // Ledger stores these entries in the CronJob's ledger annotation.
-func Ledger(ticks ...cronjob.Tick) CronJobOption {
+func Ledger(ticks ...record.Tick) CronJobOption {
 	return func(c *batchv1.CronJob) {
 		for i := range ticks {
 			t := &ticks[i]
@@ -60,14 +62,14 @@ func Ledger(ticks ...cronjob.Tick) CronJobOption {
 				t.Count, t.Through = 1, t.Due
 			}
 		}
-		l := cronjob.Ledger{Until: ticks[len(ticks)-1].Through, Ticks: ticks, Key: cronjob.Read(cronjob.FromBatch(c), time.LoadLocation, time.UTC).Key()}
-		Annotated(cronjob.LedgerAnnotation, l.Encode(c.UID))(c)
+		l := record.Ledger{Until: ticks[len(ticks)-1].Through, Ticks: ticks, Key: cronjob.Read(spec.FromBatch(c), time.LoadLocation, time.UTC).Key}
+		Annotated(spec.LedgerAnnotation, l.Encode(c.UID))(c)
 	}
 }
 
 // DueAt returns the Job of a CronJob for a scheduled time, relative to Epoch.
 func DueAt(c *batchv1.CronJob, after time.Duration, options ...JobOption) *batchv1.Job {
-	j := cronjob.JobFor(c, cronjob.Start{Name: cronjob.JobName(c.Name, Epoch.Add(after)), Due: Epoch.Add(after)})
+	j := spec.JobFor(c, spec.Start{Name: spec.JobName(c.Name, Epoch.Add(after)), Due: Epoch.Add(after)})
 	job := Job(j.Name, options...)
 	job.OwnerReferences, job.Annotations = j.OwnerReferences, j.Annotations
 	job.CreationTimestamp = metav1.NewTime(Epoch.Add(after))

@@ -17,7 +17,8 @@ import (
 	typedbatchv1 "k8s.io/client-go/kubernetes/typed/batch/v1"
 
 	"github.com/drover-dev/drover/internal/cli/cmdutil"
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/query/workload"
 )
 
@@ -66,11 +67,11 @@ commit instead: the tool would undo the adoption, and "suspend: true" in its man
 
 func (o *adoptOptions) adopt(ctx context.Context, client kubernetes.Interface, ref workload.Ref, cron *batchv1.CronJob) (string, error) {
 	change, err := formatPatch(cron, true)
-	owner := cronjob.SuspendOwner(cron)
+	owner := spec.SuspendOwner(cron)
 	switch {
 	case err != nil || o.dryRun:
 		return change, err
-	case cronjob.IsAdopted(cron):
+	case spec.IsAdopted(cron):
 		return ref.String() + " already adopted", nil
 	case owner != "" && !o.force:
 		return "", fmt.Errorf("spec.suspend is owned by %q, whose next sync could undo the adoption; "+
@@ -99,7 +100,7 @@ func (o *adoptOptions) confirmOrRevert(ctx context.Context, crons typedbatchv1.C
 	}
 	err := wait.PollUntilContextTimeout(ctx, confirmPollPeriod, o.timeout, true, func(ctx context.Context) (bool, error) {
 		cron, err := crons.Get(ctx, name, metav1.GetOptions{})
-		return err == nil && cronjob.AdoptionConfirmed(cronjob.FromBatch(cron)), nil
+		return err == nil && record.AdoptionConfirmed(spec.FromBatch(cron)), nil
 	})
 	if err == nil {
 		return nil
@@ -117,7 +118,7 @@ func (o *adoptOptions) confirmOrRevert(ctx context.Context, crons typedbatchv1.C
 // cluster-wide permission.
 func admitsIneffectivePause(ctx context.Context, crons typedbatchv1.CronJobInterface, name string) bool {
 	patch := fmt.Appendf(nil, `{"metadata":{"annotations":{%q:null,%q:"true"}},"spec":{"suspend":false}}`,
-		cronjob.AnnotationScheduledBy, cronjob.AnnotationSuspend)
+		spec.AnnotationScheduledBy, spec.AnnotationSuspend)
 	_, err := crons.Patch(ctx, name, types.MergePatchType, patch, metav1.PatchOptions{DryRun: []string{metav1.DryRunAll}})
 	return err == nil
 }

@@ -18,17 +18,17 @@ import (
 	"github.com/drover-dev/drover/internal/cli/clitest"
 	commands "github.com/drover-dev/drover/internal/cli/cronjob"
 	"github.com/drover-dev/drover/internal/cli/workload"
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 )
 
 func TestHandoverCommands(t *testing.T) {
 	type options = []clitest.CronJobOption
 	suspended := func(c *batchv1.CronJob) { c.Spec.Suspend = new(true) }
-	marked, paused := clitest.Annotated(cronjob.AnnotationScheduledBy, "drover"), clitest.Annotated(cronjob.AnnotationSuspend, "true")
+	marked, paused := clitest.Annotated(spec.AnnotationScheduledBy, "drover"), clitest.Annotated(spec.AnnotationSuspend, "true")
 	deployed := clitest.Annotated("meta.helm.sh/release-name", "app")
 	dependent, frozen := clitest.Annotated("drover.dev/after", "cronjob/a"), clitest.Annotated("drover.dev/skip-dates", "12-24")
 	behind := func(catchUp string) options {
-		return options{suspended, marked, clitest.LastScheduled(time.Hour), clitest.Annotated(cronjob.AnnotationCatchUp, catchUp)}
+		return options{suspended, marked, clitest.LastScheduled(time.Hour), clitest.Annotated(spec.AnnotationCatchUp, catchUp)}
 	}
 	for name, tc := range map[string]struct {
 		cron   options
@@ -84,7 +84,7 @@ func TestHandoverCommands(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got := fmt.Sprintf("%t,%s,%s", *c.Spec.Suspend, c.Annotations[cronjob.AnnotationScheduledBy], c.Annotations[cronjob.AnnotationSuspend]); got != tc.after {
+			if got := fmt.Sprintf("%t,%s,%s", *c.Spec.Suspend, c.Annotations[spec.AnnotationScheduledBy], c.Annotations[spec.AnnotationSuspend]); got != tc.after {
 				t.Errorf("the CronJob has %q, want %q", got, tc.after)
 			}
 		})

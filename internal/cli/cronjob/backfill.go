@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drover-dev/drover/internal/cli/cmdutil"
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/backfill"
 	"github.com/drover-dev/drover/internal/query/workload"
 )
 
@@ -16,7 +16,7 @@ import (
 type backfillOptions struct {
 	Factory                     *cmdutil.Factory
 	Ref                         workload.Ref
-	Request                     cronjob.BackfillRequest // without its times, which follow from Range and the CronJob
+	Request                     backfill.Request // without its times, which follow from Range and the CronJob
 	Range                       backfillRange
 	Start, DryRun, Cancel, Wait bool
 	Output                      string
@@ -110,8 +110,8 @@ func (o *backfillOptions) parseRequest(parallelSet bool) error {
 		return cmdutil.Usagef("--with-upstream and --ignore-after are mutually exclusive")
 	case r.Rerun && o.Range.failed:
 		return cmdutil.Usagef("--failed and --rerun are mutually exclusive")
-	case r.MaxParallel < 1 || r.MaxParallel > cronjob.MaxBackfillParallel:
-		return cmdutil.Usagef("--max-parallel %d: use 1 to %d", r.MaxParallel, cronjob.MaxBackfillParallel)
+	case r.MaxParallel < 1 || r.MaxParallel > backfill.MaxParallel:
+		return cmdutil.Usagef("--max-parallel %d: use 1 to %d", r.MaxParallel, backfill.MaxParallel)
 	}
 	return o.Range.parse(o.Factory.Clock.Now())
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/drover-dev/drover/internal/cli/cmdutil"
 	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/backfill"
 	"github.com/drover-dev/drover/internal/core/pipeline"
 )
 
@@ -76,7 +77,7 @@ func (r *backfillRange) parseDates() (err error) {
 }
 
 // apply sets the times of a request for one CronJob. It returns false if --failed selects none.
-func (r *backfillRange) apply(req *cronjob.BackfillRequest, o cronjob.Observed) (bool, error) {
+func (r *backfillRange) apply(req *backfill.Request, o cronjob.Observed) (bool, error) {
 	req.From, req.To = r.from, r.to
 	if r.dates != nil {
 		zone := cmp.Or(r.zone, o.Rules.LocalZone())
@@ -117,7 +118,7 @@ func (r *backfillRange) warnings(o cronjob.Observed) (texts []string) {
 		end = o.Now
 	}
 	if last := o.Rules.LatestTime(o.CronJob, r.to); !last.IsZero() {
-		if n := o.Rules.Schedule().Between(last, end).Count; n > 0 {
+		if n := o.Rules.Schedule.Between(last, end).Count; n > 0 {
 			texts = append(texts, fmt.Sprintf("--to %s means the start of that day, which leaves out %s on it; use --dates for whole days",
 				r.toText, english.Plural(n, "scheduled time", "")))
 		}

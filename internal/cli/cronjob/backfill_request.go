@@ -28,6 +28,9 @@ import (
 	"github.com/drover-dev/drover/internal/cli/cmdutil"
 	"github.com/drover-dev/drover/internal/controller/reconcile"
 	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/backfill"
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/kubeclient/droverclient"
 	"github.com/drover-dev/drover/internal/query/workload"
 )
@@ -105,7 +108,7 @@ func (r *backfillRun) start(ctx context.Context) error {
 	if err := target.plan(req); err != nil {
 		return err
 	}
-	if s := target.observed.Rules.Schedule(); !r.Range.failed {
+	if s := target.observed.Rules.Schedule; !r.Range.failed {
 		if lost := skippedByDST(s, req.From, req.To.In(target.observed.Rules.LocalZone())); lost != "" {
 			f.Printf("Warning: %s\n", lost)
 		}
@@ -142,7 +145,7 @@ func (r *backfillRun) submit(ctx context.Context, p *plannedBackfill) error {
 	}
 	r.requested = append(r.requested, p.ref)
 	r.reportSkips(p.times)
-	if policy := p.observed.Rules.Concurrency(); policy != cronjob.Allow && !p.observed.CronJob.Spec.Suspend {
+	if policy := p.observed.Rules.Concurrency; policy != spec.Allow && !p.observed.CronJob.Spec.Suspend {
 		f.Printf("Warning: the policy %s does not apply to backfill Jobs; suspend the CronJob if they must not overlap its regular runs\n", policy)
 	}
 	fmt.Fprintf(f.Streams.Out, "%s backfill %d requested: %s, %d at a time\n", p.ref, b.ID, english.Plural(len(b.Pending), "run", ""), b.MaxParallel)
@@ -159,7 +162,7 @@ func (r *backfillRun) request(ctx context.Context, p *plannedBackfill) error {
 	}
 	cause := facts.Unreadable
 	if cause == nil {
-		object := cronjob.NewBackfill(facts, b, p.rerun)
+		object := backfill.NewObject(facts, b, p.rerun)
 		switch _, cause = create(ctx, object); {
 		case apierrors.IsAlreadyExists(cause): // another client was faster: plan again
 			return apierrors.NewConflict(v1alpha1.GroupVersion.WithResource("backfills").GroupResource(), object.Name, cause)
@@ -180,8 +183,8 @@ func (r *backfillRun) request(ctx context.Context, p *plannedBackfill) error {
 	if apierrors.IsNotFound(cause) {
 		why = "the cluster lacks the Backfill CRD"
 	}
-	r.Factory.Printf("Warning: %s, so the request is stored in the annotation %s; %s\n", why, cronjob.BackfillAnnotation, droverclient.InstallHint)
-	if apierrors.IsNotFound(cause) && !facts.Adopted && !cronjob.LastScheduledByDrover(facts) {
+	r.Factory.Printf("Warning: %s, so the request is stored in the annotation %s; %s\n", why, spec.BackfillAnnotation, droverclient.InstallHint)
+	if apierrors.IsNotFound(cause) && !facts.Adopted && !record.LastScheduledByDrover(facts) {
 		r.Factory.Printf("If the built-in controller schedules this CronJob, the backfill does not start until then.\n")
 	}
 	return nil
@@ -228,10 +231,10 @@ func (r *backfillRun) cancel(ctx context.Context, ref workload.Ref) error {
 	return r.annotate(ctx, ref, cron, &b)
 }
 
-func (r *backfillRun) annotate(ctx context.Context, ref workload.Ref, cron runtime.Object, b *cronjob.Backfill) error {
+func (r *backfillRun) annotate(ctx context.Context, ref workload.Ref, cron runtime.Object, b *backfill.State) error {
 	patch, err := json.Marshal(map[string]any{"metadata": map[string]any{
 		"resourceVersion": cron.(metav1.Object).GetResourceVersion(),
-		"annotations":     map[string]string{cronjob.BackfillAnnotation: b.Encode()},
+		"annotations":     map[string]string{spec.BackfillAnnotation: b.Encode()},
 	}})
 	if err != nil {
 		return err
@@ -241,14 +244,14 @@ func (r *backfillRun) annotate(ctx context.Context, ref workload.Ref, cron runti
 }
 
 // latest returns the CronJob's latest backfill. It is an error if there is none, or if the newest request cannot start.
-func (r *backfillRun) latest(ctx context.Context, ref workload.Ref) (cronjob.Backfill, error) {
+func (r *backfillRun) latest(ctx context.Context, ref workload.Ref) (backfill.State, error) {
 	observed, _, err := workload.ObservePipeline(ctx, r.client, r.namespace, ref, r.now())
 	if err != nil {
-		return cronjob.Backfill{}, err
+		return backfill.State{}, err
 	}
 	b, err := cronjob.LatestBackfill(observed)
 	if newest := cronjob.UnacceptedBackfill(observed); err == nil && b.Done() && newest != nil {
-		return b, fmt.Errorf("the Backfill %s is %s: %s", newest.Name, newest.Status.Phase, cronjob.Rejection(&newest.Status))
+		return b, fmt.Errorf("the Backfill %s is %s: %s", newest.Name, newest.Status.Phase, backfill.Rejection(&newest.Status))
 	}
 	if err == nil && b.ID == 0 {
 		err = cmp.Or(observed.CronJob.Unreadable, errors.New("it has no backfill; start one with --from and --to"))
@@ -257,7 +260,7 @@ func (r *backfillRun) latest(ctx context.Context, ref workload.Ref) (cronjob.Bac
 }
 
 // poll returns the current progress of b. Once b is a resource, it follows that object and not the CronJob's next backfill.
-func (r *backfillRun) poll(ctx context.Context, ref workload.Ref, b cronjob.Backfill) (cronjob.Backfill, error) {
+func (r *backfillRun) poll(ctx context.Context, ref workload.Ref, b backfill.State) (backfill.State, error) {
 	if b.Name == "" {
 		return r.latest(ctx, ref)
 	}
@@ -269,13 +272,13 @@ func (r *backfillRun) poll(ctx context.Context, ref workload.Ref, b cronjob.Back
 	case err != nil:
 		return b, err
 	case object.Status.Phase == v1alpha1.BackfillInvalid:
-		return b, fmt.Errorf("the Backfill %s is invalid: %s", b.Name, cronjob.Rejection(&object.Status))
-	case cronjob.AwaitsUpstream(&object.Status):
-		return b, fmt.Errorf("the Backfill %s is Pending: %s", b.Name, cronjob.Rejection(&object.Status))
+		return b, fmt.Errorf("the Backfill %s is invalid: %s", b.Name, backfill.Rejection(&object.Status))
+	case backfill.AwaitsUpstream(&object.Status):
+		return b, fmt.Errorf("the Backfill %s is Pending: %s", b.Name, backfill.Rejection(&object.Status))
 	case object.Status.ID == 0:
 		return b, nil // no controller has accepted it yet
 	}
-	return cronjob.ProgressOf(object)
+	return backfill.StateOf(object)
 }
 
 // report prints the progress and the failed times, after waiting if that was requested.

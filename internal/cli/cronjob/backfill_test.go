@@ -18,13 +18,13 @@ import (
 
 	"github.com/drover-dev/drover/internal/apis/drover/v1alpha1"
 	"github.com/drover-dev/drover/internal/cli/clitest"
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/testutil/fakecrd"
 )
 
 func TestBackfillCommand(t *testing.T) {
 	state := func(rest string) clitest.CronJobOption {
-		return clitest.Annotated(cronjob.BackfillAnnotation, `{"uid":"uid-failed","id":1,"maxParallel":1,"covered":[[1,2]],`+rest+`}`)
+		return clitest.Annotated(spec.BackfillAnnotation, `{"uid":"uid-failed","id":1,"maxParallel":1,"covered":[[1,2]],`+rest+`}`)
 	}
 	long := strings.Repeat("x", 52)
 	cluster := clitest.New(

@@ -14,6 +14,9 @@ import (
 
 	"github.com/drover-dev/drover/internal/cli/cmdutil"
 	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/backfill"
+	"github.com/drover-dev/drover/internal/core/cronjob/graph"
+	"github.com/drover-dev/drover/internal/core/cronjob/view"
 	"github.com/drover-dev/drover/internal/core/pipeline"
 	"github.com/drover-dev/drover/internal/query/workload"
 )
@@ -24,7 +27,7 @@ type plannedBackfill struct {
 	observed cronjob.Observed
 	cron     runtime.Object
 	rerun    bool
-	backfill cronjob.Backfill
+	backfill backfill.State
 	times    []cronjob.BackfillTime
 }
 
@@ -34,10 +37,10 @@ func (r *backfillRun) observePipeline(ctx context.Context, ref workload.Ref) (p 
 	return p, err
 }
 
-func (p *plannedBackfill) plan(req cronjob.BackfillRequest) (err error) {
+func (p *plannedBackfill) plan(req backfill.Request) (err error) {
 	p.rerun = req.Rerun
 	p.backfill, p.times, err = cronjob.PlanBackfill(p.observed, req)
-	if _, unmet := errors.AsType[*cronjob.UnmetError](err); unmet {
+	if _, unmet := errors.AsType[*graph.UnmetError](err); unmet {
 		return fmt.Errorf("%w\nAdd --with-upstream to run the upstreams first, or --ignore-after to run without them", err)
 	}
 	return err
@@ -53,7 +56,7 @@ func (r *backfillRun) planUpstreams(ctx context.Context, target *plannedBackfill
 	for _, up := range upstreams {
 		p, err := r.observePipeline(ctx, workload.StepRef(up.Step))
 		if err == nil {
-			err = p.plan(cronjob.BackfillRequest{
+			err = p.plan(backfill.Request{
 				From: up.Times[0], To: up.Times[len(up.Times)-1], Times: up.Times,
 				MaxParallel: r.Request.MaxParallel, IgnoreCalendar: r.Request.IgnoreCalendar, WithUpstream: true,
 			})
@@ -73,7 +76,7 @@ func (r *backfillRun) cancelUpstreams(ctx context.Context) error {
 		return err
 	}
 	seen := map[pipeline.Ref]bool{r.Ref.Step(): true}
-	for queue := []*cronjob.Step{pipelines.Step(r.Ref.Step())}; len(queue) > 0 && queue[0] != nil; queue = queue[1:] {
+	for queue := []*graph.Step{pipelines.Step(r.Ref.Step())}; len(queue) > 0 && queue[0] != nil; queue = queue[1:] {
 		for _, d := range queue[0].After {
 			up := pipelines.Step(d.Ref)
 			if up == nil || seen[d.Ref] {
@@ -119,8 +122,8 @@ func (r *backfillRun) list(plans []*plannedBackfill) error {
 }
 
 // blockedCauses returns a function that names the first cause for which a time of b got no Job, as far as that still applies.
-func (r *backfillRun) blockedCauses(ctx context.Context, ref workload.Ref, b *cronjob.Backfill) func(time.Time) string {
-	var pipelines *cronjob.Pipelines
+func (r *backfillRun) blockedCauses(ctx context.Context, ref workload.Ref, b *backfill.State) func(time.Time) string {
+	var pipelines *view.Pipelines
 	if len(b.Blocked) > 0 {
 		pipelines, _ = workload.LoadPipelines(ctx, r.client, r.namespace, r.now()) // the report is complete without the causes
 	}

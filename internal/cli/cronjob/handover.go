@@ -19,7 +19,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/drover-dev/drover/internal/cli/cmdutil"
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/query/workload"
 )
 
@@ -129,15 +129,15 @@ func setAdopted(ctx context.Context, crons typedbatchv1.CronJobInterface, name s
 
 // patchFor returns the merge patch that adopts or releases cron and preserves its suspension. Kustomize accepts it too.
 func patchFor(cron *batchv1.CronJob, adopt bool) *unstructured.Unstructured {
-	suspended := cronjob.FromBatch(cron).Spec.Suspend
-	annotations := map[string]any{cronjob.AnnotationScheduledBy: nil}
+	suspended := spec.FromBatch(cron).Spec.Suspend
+	annotations := map[string]any{spec.AnnotationScheduledBy: nil}
 	if adopt {
-		annotations[cronjob.AnnotationScheduledBy] = cronjob.ScheduledByDrover
+		annotations[spec.AnnotationScheduledBy] = spec.ScheduledByDrover
 	}
 	if adopt && suspended {
-		annotations[cronjob.AnnotationSuspend] = "true"
-	} else if metav1.HasAnnotation(cron.ObjectMeta, cronjob.AnnotationSuspend) {
-		annotations[cronjob.AnnotationSuspend] = nil
+		annotations[spec.AnnotationSuspend] = "true"
+	} else if metav1.HasAnnotation(cron.ObjectMeta, spec.AnnotationSuspend) {
+		annotations[spec.AnnotationSuspend] = nil
 	}
 	return &unstructured.Unstructured{Object: map[string]any{
 		"apiVersion": "batch/v1", "kind": "CronJob",

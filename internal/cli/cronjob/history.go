@@ -15,6 +15,10 @@ import (
 
 	"github.com/drover-dev/drover/internal/cli/cmdutil"
 	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/graph"
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
+	"github.com/drover-dev/drover/internal/core/cronjob/view"
 	"github.com/drover-dev/drover/internal/core/diagnosis"
 	"github.com/drover-dev/drover/internal/query"
 	"github.com/drover-dev/drover/internal/query/explain"
@@ -169,19 +173,19 @@ func (o *historyOptions) load(ctx context.Context) ([]HistoryEntry, error) {
 		f.Printf("Warning: %v\n", err)
 	}
 	zone := time.UTC
-	if s := observed.Rules.Schedule(); s != nil && s.Zone() != nil && !o.UTC {
+	if s := observed.Rules.Schedule; s != nil && s.Zone() != nil && !o.UTC {
 		zone = s.Zone()
 	}
 	var entries []HistoryEntry
 	for _, t := range cronjob.History(observed) {
 		entries = append(entries, entry(o.Ref.Name, t, zone))
 	}
-	step := cronjob.NewStep(observed.CronJob, observed.Rules, observed.Children)
-	entries = addBlockedRuns(entries, step.BlockedBackfillRuns(observed.Steps, limit), zone)
+	step := graph.NewStep(observed.CronJob, observed.Rules, observed.Children)
+	entries = addBlockedRuns(entries, view.BlockedBackfillRuns(step, observed.Steps, limit), zone)
 	entries = addRuns(entries, o.Ref.Name, runs, observed.Children, zone)
 	for i := range entries {
 		e := &entries[i]
-		e.SucceededLater = e.Result == string(cronjob.Failed) && e.Why != startedManually && step.StateAt(e.Due) == cronjob.RunSucceeded
+		e.SucceededLater = e.Result == string(spec.Failed) && e.Why != startedManually && step.StateAt(e.Due) == record.RunSucceeded
 	}
 	if slices.ContainsFunc(entries, func(e HistoryEntry) bool { return e.Job != "" && !e.hasRun }) && !source.HasArchive(ctx) {
 		f.Printf("This cluster has no run archive, so deleted Jobs have no exit code or cause.\n")
@@ -195,7 +199,7 @@ func (o *historyOptions) load(ctx context.Context) ([]HistoryEntry, error) {
 }
 
 // addBlockedRuns adds an entry for each time of a backfill that an upstream holds, unless the regular run of that time says the same.
-func addBlockedRuns(entries []HistoryEntry, blocked []cronjob.StepRun, zone *time.Location) []HistoryEntry {
+func addBlockedRuns(entries []HistoryEntry, blocked []view.StepRun, zone *time.Location) []HistoryEntry {
 	for _, run := range blocked {
 		if !slices.ContainsFunc(entries, func(e HistoryEntry) bool {
 			return e.Outcome == run.Outcome && !run.Time.Before(e.Due) && !run.Time.After(e.Through)
@@ -214,8 +218,8 @@ func addBlockedRuns(entries []HistoryEntry, blocked []cronjob.StepRun, zone *tim
 const startedManually = "started manually"
 
 // addRuns gives the entries the results of their Jobs, and adds an entry for each other Job.
-func addRuns(entries []HistoryEntry, cronJob string, runs []query.Run, live []cronjob.Child, zone *time.Location) []HistoryEntry {
-	results := map[query.State]cronjob.Result{query.Succeeded: cronjob.Complete, query.Failed: cronjob.Failed, query.Canceled: cronjob.Gone}
+func addRuns(entries []HistoryEntry, cronJob string, runs []query.Run, live []spec.Child, zone *time.Location) []HistoryEntry {
+	results := map[query.State]spec.Result{query.Succeeded: spec.Complete, query.Failed: spec.Failed, query.Canceled: spec.Gone}
 	recorded := len(entries)
 	for _, run := range slices.Backward(runs) {
 		if i := slices.IndexFunc(entries[:recorded], func(e HistoryEntry) bool { return e.Job == run.Name }); i >= 0 {
@@ -224,12 +228,12 @@ func addRuns(entries []HistoryEntry, cronJob string, runs []query.Run, live []cr
 		}
 		e := HistoryEntry{Count: 1, Outcome: "started", Job: run.Name, Result: string(results[run.State])}
 		e.addResult(run)
-		due, backfill := cronjob.ParseJobName(cronJob, run.Name)
+		due, backfill := spec.ParseJobName(cronJob, run.Name)
 		if backfill {
 			e.Why = "backfill"
 		} else if due.IsZero() {
 			due, e.Why = cmp.Or(run.Start, run.End), startedManually
-			if i := slices.IndexFunc(live, func(j cronjob.Child) bool { return j.Name == run.Name }); i >= 0 {
+			if i := slices.IndexFunc(live, func(j spec.Child) bool { return j.Name == run.Name }); i >= 0 {
 				due = live[i].Created // a suspended Job has no start time
 			}
 		}
@@ -269,19 +273,19 @@ func whyCell(e HistoryEntry) string {
 	return strings.Join(slices.DeleteFunc(parts, func(s string) bool { return s == "" }), "; ")
 }
 
-func entry(name string, t cronjob.Tick, zone *time.Location) HistoryEntry {
+func entry(name string, t record.Tick, zone *time.Location) HistoryEntry {
 	e := HistoryEntry{
 		Due: t.Due.In(zone), Through: t.Through.In(zone), Count: t.Count, Outcome: t.String(), Job: t.Job(name), Inferred: t.Inferred,
-		Why: t.ReleasedWhy(), outcome: explain.Outcome(t), cause: t.Why(),
+		Why: view.ReleasedWhy(t), outcome: explain.Outcome(t), cause: view.Why(t),
 	}
-	if t.Outcome != cronjob.Started {
+	if t.Outcome != record.Started {
 		return e
 	}
 	e.Result = string(t.Result)
 	if t.Late >= 0 {
 		e.Lateness = t.Late.Round(time.Millisecond).String()
 	}
-	if t.Result != cronjob.Running && !t.Inferred && (t.Took > 0 || t.Result != cronjob.Gone && t.Result != cronjob.Replaced) {
+	if t.Result != spec.Running && !t.Inferred && (t.Took > 0 || t.Result != spec.Gone && t.Result != spec.Replaced) {
 		e.Duration = t.Took.String()
 	}
 	return e

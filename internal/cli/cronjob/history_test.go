@@ -14,19 +14,20 @@ import (
 
 	. "github.com/drover-dev/drover/internal/cli/clitest"
 	cronjobcmd "github.com/drover-dev/drover/internal/cli/cronjob"
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 )
 
 func historyWorld() []runtime.Object {
 	at := func(d time.Duration) time.Time { return Epoch.Add(d) }
 	hourly := CronJob("hourly", "0 * * * *", InZone("Europe/Berlin"), LastScheduled(9*time.Hour), Ledger(
-		cronjob.Tick{Due: at(time.Hour), Outcome: cronjob.Started, Late: 12 * time.Millisecond, Result: cronjob.Complete, Took: 63 * time.Second},
-		cronjob.Tick{Due: at(2 * time.Hour), Outcome: cronjob.SkippedActive, Detail: "hourly-1"},
-		cronjob.Tick{Due: at(3 * time.Hour), Through: at(5 * time.Hour), Count: 3, Outcome: cronjob.MissedAway},
-		cronjob.Tick{Due: at(6 * time.Hour), Outcome: cronjob.Started, Late: 20 * time.Minute, Result: cronjob.Failed, Took: time.Second},
-		cronjob.Tick{Due: at(7 * time.Hour), Outcome: cronjob.FailedStart, Detail: "exceeded quota"},
-		cronjob.Tick{Due: at(8 * time.Hour), Outcome: cronjob.Started, Result: cronjob.Replaced, Took: time.Hour},
-		cronjob.Tick{Due: at(9 * time.Hour), Outcome: cronjob.Started, Late: 3 * time.Millisecond},
+		record.Tick{Due: at(time.Hour), Outcome: record.Started, Late: 12 * time.Millisecond, Result: spec.Complete, Took: 63 * time.Second},
+		record.Tick{Due: at(2 * time.Hour), Outcome: record.SkippedActive, Detail: "hourly-1"},
+		record.Tick{Due: at(3 * time.Hour), Through: at(5 * time.Hour), Count: 3, Outcome: record.MissedAway},
+		record.Tick{Due: at(6 * time.Hour), Outcome: record.Started, Late: 20 * time.Minute, Result: spec.Failed, Took: time.Second},
+		record.Tick{Due: at(7 * time.Hour), Outcome: record.FailedStart, Detail: "exceeded quota"},
+		record.Tick{Due: at(8 * time.Hour), Outcome: record.Started, Result: spec.Replaced, Took: time.Hour},
+		record.Tick{Due: at(9 * time.Hour), Outcome: record.Started, Late: 3 * time.Millisecond},
 	))
 	return []runtime.Object{
 		hourly,

@@ -18,7 +18,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/drover-dev/drover/internal/cli/cmdutil"
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/core/podstate"
 )
 
@@ -109,8 +109,8 @@ func withLine(live, want *batchv1.CronJob) *batchv1.CronJob {
 		return slices.ContainsFunc(container.Env, func(v corev1.EnvVar) bool { return v.Name == variable && v.Value != "" })
 	}
 	for key, owned := range map[string]bool{
-		sourceAnnotation: true, descriptionAnnotation: true, cronjob.AnnotationDST: true, cronjob.AnnotationDayMatch: true,
-		cronjob.AnnotationNotify: cameFrom("MAILTO"), cronjob.AnnotationSpread: cameFrom("RANDOM_DELAY"),
+		sourceAnnotation: true, descriptionAnnotation: true, spec.AnnotationDST: true, spec.AnnotationDayMatch: true,
+		spec.AnnotationNotify: cameFrom("MAILTO"), spec.AnnotationSpread: cameFrom("RANDOM_DELAY"),
 	} {
 		if value, set := want.Annotations[key]; set {
 			metav1.SetMetaDataAnnotation(&cj.ObjectMeta, key, value)

@@ -22,7 +22,7 @@ import (
 	batchapply "k8s.io/client-go/applyconfigurations/batch/v1"
 	coreapply "k8s.io/client-go/applyconfigurations/core/v1"
 
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/core/crontab"
 	"github.com/drover-dev/drover/internal/core/podstate"
 )
@@ -124,24 +124,24 @@ func (c *converter) owner(e *crontab.Entry) (account, error) {
 }
 
 func (c *converter) annotations(e *crontab.Entry) (map[string]string, error) {
-	a := map[string]string{cronjob.AnnotationCatchUp: string(cronjob.CatchUpNone)}
+	a := map[string]string{spec.AnnotationCatchUp: string(spec.CatchUpNone)}
 	if e.Comment != "" {
 		a[descriptionAnnotation] = e.Comment
 	}
 	if e.Schedule.FixedTime {
-		a[cronjob.AnnotationDST] = "once"
+		a[spec.AnnotationDST] = "once"
 	}
 	if e.Schedule.BothDays {
-		a[cronjob.AnnotationDayMatch] = "both"
+		a[spec.AnnotationDayMatch] = "both"
 	}
 	if delay := e.Env["RANDOM_DELAY"]; delay != "" && delay != "0" {
 		if minutes, err := strconv.Atoi(delay); err != nil || minutes < 1 || minutes > 24*60 {
 			return nil, fmt.Errorf("RANDOM_DELAY %q: use 0 to 1440 minutes", delay)
 		}
-		a[cronjob.AnnotationSpread] = delay + "m"
+		a[spec.AnnotationSpread] = delay + "m"
 	}
 	if target := slug(e.Env["MAILTO"]); target != "" {
-		a[cronjob.AnnotationNotify] = target
+		a[spec.AnnotationNotify] = target
 		c.notes.Insert(fmt.Sprintf("MAILTO=%s became the notification target %q, which you must define. It reports failed and missed runs, not every output.", e.Env["MAILTO"], target))
 	}
 	return a, nil

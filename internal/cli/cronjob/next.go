@@ -20,6 +20,10 @@ import (
 
 	"github.com/drover-dev/drover/internal/cli/cmdutil"
 	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/graph"
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
+	"github.com/drover-dev/drover/internal/core/cronjob/view"
 	"github.com/drover-dev/drover/internal/core/pipeline"
 	"github.com/drover-dev/drover/internal/core/schedule"
 	"github.com/drover-dev/drover/internal/query/workload"
@@ -40,12 +44,12 @@ type nextOptions struct {
 	From, To      time.Time // zero: now; no end
 	Output        string    // "", name, json or yaml
 
-	pipelines map[string]*cronjob.Pipelines // by namespace; loaded for the first CronJob with upstreams
+	pipelines map[string]*view.Pipelines // by namespace; loaded for the first CronJob with upstreams
 }
 
 // NewCmdNext returns the next command.
 func NewCmdNext(f *cmdutil.Factory) *cobra.Command {
-	o := &nextOptions{Factory: f, Count: defaultCount, pipelines: map[string]*cronjob.Pipelines{}}
+	o := &nextOptions{Factory: f, Count: defaultCount, pipelines: map[string]*view.Pipelines{}}
 	var from, to string
 	cmd := &cobra.Command{
 		Use:   "next [CRONJOB...]",
@@ -208,7 +212,7 @@ func in(d time.Duration) string {
 
 // listedCronJob is a batch/v1 or Volcano CronJob.
 type listedCronJob struct {
-	*cronjob.CronJob
+	*spec.CronJob
 	kind string // "" for batch/v1
 }
 
@@ -275,28 +279,28 @@ func (o *nextOptions) overdue(c listedCronJob) string {
 	kind := workload.Lookup(cmp.Or(c.kind, "cronjob"))
 	rules := cronjob.Read(c.CronJob, time.LoadLocation, o.Factory.ControllerZone())
 	plan := cronjob.Decide(cronjob.Observed{CronJob: c.CronJob, Rules: rules, Now: now, Awake: now, Options: kind.Cron.Options})
-	if len(plan.Start) == 0 || now.Sub(plan.Start[0].Due.Add(rules.Offset())) < usualLateness {
+	if len(plan.Start) == 0 || now.Sub(plan.Start[0].Due.Add(rules.Offset)) < usualLateness {
 		return ""
 	}
 	return fmt.Sprintf("the past run of %s starts as soon as the CronJob changes or its controller restarts, unless the annotation %s is future-only",
-		plan.Start[0].Due.Format("Mon 2006-01-02 15:04:05 MST"), cronjob.AnnotationOnEdit)
+		plan.Start[0].Due.Format("Mon 2006-01-02 15:04:05 MST"), spec.AnnotationOnEdit)
 }
 
 // upcoming returns up to limit runs of one CronJob that start by cutoff (zero for no cutoff), and why any are missing.
-func (o *nextOptions) upcoming(facts *cronjob.CronJob, limit int, cutoff time.Time) (due []NextRun, problem string) {
+func (o *nextOptions) upcoming(facts *spec.CronJob, limit int, cutoff time.Time) (due []NextRun, problem string) {
 	rules := cronjob.Read(facts, time.LoadLocation, o.Factory.ControllerZone())
-	s := rules.Schedule()
+	s := rules.Schedule
 	if s == nil {
 		return nil, fmt.Sprintf("the schedule %q is invalid", facts.Spec.Schedule)
 	}
 	zone := s.Zone()
-	at := workload.NextDue(facts, rules, o.From.Add(-rules.Offset()-1)) // From is inclusive
+	at := workload.NextDue(facts, rules, o.From.Add(-rules.Offset-1)) // From is inclusive
 	if at.IsZero() {
 		return nil, "its schedule never fires"
 	}
 	before := o.From
 	for ; len(due) < limit && !at.IsZero(); before, at = at, s.Next(at) {
-		start := at.Add(rules.Offset())
+		start := at.Add(rules.Offset)
 		if !cutoff.IsZero() && start.After(cutoff) {
 			break
 		}
@@ -311,24 +315,24 @@ func (o *nextOptions) upcoming(facts *cronjob.CronJob, limit int, cutoff time.Ti
 		if facts.Spec.Suspend {
 			d.Notes = append(d.Notes, "suspended")
 		}
-		if off := rules.Offset(); off > 0 {
+		if off := rules.Offset; off > 0 {
 			d.Notes = append(d.Notes, "starts "+off.String()+" later")
 		}
 		due = append(due, d)
 	}
-	if end := o.To.Add(-rules.Offset()); !o.To.IsZero() && at.After(end) { // no later row can carry the note
+	if end := o.To.Add(-rules.Offset); !o.To.IsZero() && at.After(end) { // no later row can carry the note
 		return due, skippedByDST(s, before, end.In(zone))
 	}
 	return due, ""
 }
 
 // markStartConditions notes which runs of a CronJob are skipped, and what the others wait for.
-func (o *nextOptions) markStartConditions(ctx context.Context, c *cronjob.CronJob, runs []NextRun) error {
+func (o *nextOptions) markStartConditions(ctx context.Context, c *spec.CronJob, runs []NextRun) error {
 	if c.StartCondition() == "" {
 		return nil
 	}
 	f := o.Factory
-	step := cronjob.NewStep(c, cronjob.Read(c, time.LoadLocation, f.ControllerZone()), nil)
+	step := graph.NewStep(c, cronjob.Read(c, time.LoadLocation, f.ControllerZone()), nil)
 	if step.Problem != nil {
 		f.Printf("Warning: %s/%s: %s\n", c.Namespace, c.Name, cmdutil.Escape(step.Problem.Error()))
 	}
@@ -354,7 +358,7 @@ func (o *nextOptions) markStartConditions(ctx context.Context, c *cronjob.CronJo
 		run := &runs[i]
 		switch run.Skipped = step.Rules.SkipsDate(run.Due) || len(upstreams) > 0 && o.pipelines[c.Namespace].Skips(step.Ref, run.Due); {
 		case run.Skipped:
-			run.Notes = slices.Insert(run.Notes, 0, cronjob.Tick{Outcome: cronjob.SkippedCalendar}.String())
+			run.Notes = slices.Insert(run.Notes, 0, record.Tick{Outcome: record.SkippedCalendar}.String())
 		case step.Problem != nil:
 			run.Notes = append(run.Notes, "held by an invalid start condition")
 		case len(upstreams) > 0:

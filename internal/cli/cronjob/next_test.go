@@ -14,14 +14,14 @@ import (
 
 	. "github.com/drover-dev/drover/internal/cli/clitest"
 	cronjobcmd "github.com/drover-dev/drover/internal/cli/cronjob"
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 )
 
 func nextWorld() []runtime.Object {
 	return []runtime.Object{
 		CronJob("backup", "30 2 * * *", InZone("Europe/Berlin")),
 		CronJob("paused", "0 3 * * *", InZone("UTC"), func(c *batchv1.CronJob) { c.Spec.Suspend = ptr.To(true) }),
-		CronJob("spread", "0 3 * * *", InZone("UTC"), Annotated(cronjob.AnnotationSpread, "10m")),
+		CronJob("spread", "0 3 * * *", InZone("UTC"), Annotated(spec.AnnotationSpread, "10m")),
 		CronJob("chained", "@every 7h", LastScheduled(5*time.Hour)),
 		CronJob("leap", "0 0 29 2 *", InZone("UTC")),
 		CronJob("never", "0 0 31 2 *"),

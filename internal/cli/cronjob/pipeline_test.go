@@ -17,7 +17,8 @@ import (
 
 	"github.com/drover-dev/drover/internal/cli/clitest"
 	commands "github.com/drover-dev/drover/internal/cli/cronjob"
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/core/pipeline"
 	"github.com/drover-dev/drover/internal/testutil/fakecrd"
 )
@@ -31,12 +32,12 @@ func runOnPipeline(t *testing.T, args string) string {
 	step := func(name string, options ...clitest.CronJobOption) *batchv1.CronJob {
 		return clitest.CronJob(name, "0 2 * * *", append([]clitest.CronJobOption{clitest.InZone("Asia/Shanghai"), suspended}, options...)...)
 	}
-	ran := func(after time.Duration, result cronjob.Result) cronjob.Tick {
-		return cronjob.Tick{Due: clitest.Epoch.Add(after), Outcome: cronjob.Started, Result: result}
+	ran := func(after time.Duration, result spec.Result) record.Tick {
+		return record.Tick{Due: clitest.Epoch.Add(after), Outcome: record.Started, Result: result}
 	}
 	cluster := fakecrd.Wrap(fake.NewClientset(
 		step("a", clitest.Annotated(pipeline.SkipDatesAnnotation, "01-04"), clitest.LastScheduled(day+18*time.Hour),
-			clitest.Ledger(ran(18*time.Hour, cronjob.Complete), ran(day+18*time.Hour, cronjob.Failed))),
+			clitest.Ledger(ran(18*time.Hour, spec.Complete), ran(day+18*time.Hour, spec.Failed))),
 		step("b", clitest.Annotated(pipeline.AfterAnnotation, "cronjob/a")),
 		step("c", clitest.Annotated(pipeline.AfterAnnotation, "cronjob/b")),
 		step("orphan", clitest.Annotated(pipeline.AfterAnnotation, "cronjob/gone")),

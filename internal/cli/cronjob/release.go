@@ -14,6 +14,7 @@ import (
 
 	"github.com/drover-dev/drover/internal/cli/cmdutil"
 	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/query/workload"
 )
 
@@ -40,7 +41,7 @@ drover.dev/after or drover.dev/skip-dates, whose runs would then start regardles
 }
 
 func (o *handoverOptions) release(ctx context.Context, client kubernetes.Interface, ref workload.Ref, cron *batchv1.CronJob) (string, error) {
-	adopted := cronjob.IsAdopted(cron)
+	adopted := spec.IsAdopted(cron)
 	if adopted && !o.force {
 		observed, _, err := workload.Observe(ctx, client, cron.Namespace, ref, o.factory.Clock.Now().In(o.factory.ControllerZone()))
 		if err != nil {
@@ -55,20 +56,20 @@ func (o *handoverOptions) release(ctx context.Context, client kubernetes.Interfa
 	if o.dryRun {
 		return formatPatch(cron, false)
 	}
-	if !metav1.HasAnnotation(cron.ObjectMeta, cronjob.AnnotationScheduledBy) {
+	if !metav1.HasAnnotation(cron.ObjectMeta, spec.AnnotationScheduledBy) {
 		return ref.String() + " not adopted", nil
 	}
 	if err := setAdopted(ctx, client.BatchV1().CronJobs(cron.Namespace), cron.Name, false); err != nil {
 		return "", err
 	}
 	if !adopted {
-		o.warn(ref, "removed the leftover annotation %s", cronjob.AnnotationScheduledBy)
+		o.warn(ref, "removed the leftover annotation %s", spec.AnnotationScheduledBy)
 		return ref.String() + " not adopted", nil
 	}
-	if key := cronjob.FromBatch(cron).StartCondition(); key != "" {
+	if key := spec.FromBatch(cron).StartCondition(); key != "" {
 		o.warn(ref, "the annotation %s no longer has any effect", key)
 	}
-	if owner := cronjob.SuspendOwner(cron); owner != "" {
+	if owner := spec.SuspendOwner(cron); owner != "" {
 		o.warn(ref, "the next sync by %q may undo this; change the manifest too", owner)
 	}
 	return ref.String() + " released", nil

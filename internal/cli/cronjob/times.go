@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 )
 
 // timeForm is how a time was written.
@@ -73,7 +73,7 @@ zone; 2026-03-29T02:30:00+02:00; or now or a duration such as -24h, for the late
 
 // ScheduledTime resolves the value of --for; see ScheduledTimeHelp. The result need not be a scheduled time of c: that is the case
 // if rules.LatestTime returns it unchanged.
-func ScheduledTime(text string, c *cronjob.CronJob, rules *cronjob.Rules, now time.Time) (time.Time, error) {
+func ScheduledTime(text string, c *spec.CronJob, rules *spec.Rules, now time.Time) (time.Time, error) {
 	zone := rules.LocalZone()
 	t, form, err := parseTimeIn(text, now, zone)
 	switch {
@@ -87,7 +87,7 @@ func ScheduledTime(text string, c *cronjob.CronJob, rules *cronjob.Rules, now ti
 		}
 	case form == dateOnly:
 		if before := rules.LatestTime(c, t.Add(-time.Second)); !before.IsZero() {
-			if first := rules.Schedule().Next(before); !first.IsZero() && !first.After(endOfDay(t, zone)) {
+			if first := rules.Schedule.Next(before); !first.IsZero() && !first.After(endOfDay(t, zone)) {
 				t = first
 			}
 		}

@@ -22,6 +22,7 @@ import (
 	"github.com/drover-dev/drover/internal/cli/cmdutil"
 	"github.com/drover-dev/drover/internal/controller/reconcile"
 	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/core/pipeline"
 	"github.com/drover-dev/drover/internal/query/workload"
 )
@@ -33,7 +34,7 @@ type triggerOptions struct {
 	RespectConcurrency bool
 	For                string // "" starts a run without a scheduled time
 	IgnoreAfter        bool
-	Override           cronjob.Override
+	Override           spec.Override
 }
 
 // NewCmdTrigger returns the trigger command.
@@ -129,7 +130,7 @@ func (o *triggerOptions) parse(env []string) error {
 }
 
 // customize applies --for, --env and the command to a start.
-func (o *triggerOptions) customize(start *cronjob.Start, observed cronjob.Observed, cron runtime.Object) error {
+func (o *triggerOptions) customize(start *spec.Start, observed cronjob.Observed, cron runtime.Object) error {
 	f, c := o.Factory, observed.CronJob
 	if names := containerNames(cron); o.Override.Container != "" && !slices.Contains(names, o.Override.Container) {
 		return cmdutil.Usagef("--container %q: the CronJob's containers are %s", o.Override.Container, strings.Join(names, ", "))

@@ -20,7 +20,7 @@ import (
 
 	"github.com/drover-dev/drover/internal/apis/volcano"
 	"github.com/drover-dev/drover/internal/cli/cmdutil"
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/query/workload"
 )
 
@@ -132,8 +132,8 @@ func intent(o runtime.Object) map[string]any {
 		{"status"},
 		{"metadata", "resourceVersion"},
 		{"metadata", "managedFields"},
-		{"metadata", "annotations", cronjob.LedgerAnnotation},
-		{"metadata", "annotations", cronjob.BackfillAnnotation},
+		{"metadata", "annotations", spec.LedgerAnnotation},
+		{"metadata", "annotations", spec.BackfillAnnotation},
 	} {
 		unstructured.RemoveNestedField(content, path...)
 	}

@@ -11,6 +11,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/graph"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
+	"github.com/drover-dev/drover/internal/core/cronjob/view"
 	"github.com/drover-dev/drover/internal/core/pipeline"
 	"github.com/drover-dev/drover/internal/query/workload"
 )
@@ -29,12 +32,12 @@ func describeCycle(cycle []pipeline.Ref) string {
 }
 
 // pipelinesIn returns the CronJobs of a namespace as they would be after the manifests are applied.
-func (p *predictor) pipelinesIn(ctx context.Context, namespace string) (*cronjob.Pipelines, error) {
+func (p *predictor) pipelinesIn(ctx context.Context, namespace string) (*view.Pipelines, error) {
 	if known := p.pipelines[namespace]; known != nil {
 		return known, nil
 	}
 	steps, loadErr := workload.LoadSteps(ctx, p.client, namespace, p.now)
-	stored := cronjob.NewPipelines(steps)
+	stored := view.NewPipelines(steps)
 	for _, o := range p.objects {
 		if o.Namespace != namespace || !o.isCronJob() {
 			continue
@@ -43,15 +46,15 @@ func (p *predictor) pipelinesIn(ctx context.Context, namespace string) (*cronjob
 		if _, dependent := facts.Annotations[pipeline.AfterAnnotation]; dependent && loadErr != nil {
 			return nil, fmt.Errorf("reading the upstreams of %s: %w", o.Object, loadErr)
 		}
-		var jobs []cronjob.Child
+		var jobs []spec.Child
 		if old := stored.Step(o.ref()); old != nil {
 			facts.Status, facts.History, facts.Backfills, jobs = old.CronJob.Status, old.CronJob.History, old.CronJob.Backfills, old.Jobs()
 		} else {
 			facts.Created = p.now
 		}
-		steps = append(steps, cronjob.NewStep(facts, cronjob.Read(facts, time.LoadLocation, p.now.Location()), jobs))
+		steps = append(steps, graph.NewStep(facts, cronjob.Read(facts, time.LoadLocation, p.now.Location()), jobs))
 	}
-	p.pipelines[namespace] = cronjob.NewPipelines(steps)
+	p.pipelines[namespace] = view.NewPipelines(steps)
 	return p.pipelines[namespace], nil
 }
 
@@ -93,7 +96,7 @@ func (p *predictor) checkCronJobDependencies(ctx context.Context, o *object) err
 	return nil
 }
 
-func otherKindHint(pipelines *cronjob.Pipelines, missing pipeline.Ref) string {
+func otherKindHint(pipelines *view.Pipelines, missing pipeline.Ref) string {
 	for _, kind := range []string{pipeline.KindCronJob, pipeline.KindVolcanoCronJob} {
 		if other := (pipeline.Ref{Kind: kind, Name: missing.Name}); pipelines.Step(other) != nil {
 			return fmt.Sprintf("; did you mean %s?", other)

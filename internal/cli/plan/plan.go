@@ -16,7 +16,7 @@ import (
 	kubectlapply "k8s.io/kubectl/pkg/cmd/apply"
 
 	"github.com/drover-dev/drover/internal/cli/cmdutil"
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/view"
 	"github.com/drover-dev/drover/internal/query"
 )
 
@@ -93,7 +93,7 @@ func (o *options) run(ctx context.Context) error {
 		return err
 	}
 	p := predictor{client: client, now: f.Clock.Now().In(f.ControllerZone()), standalone: f.Target.IsStandalone(), objects: objects}
-	p.pipelines, p.jobs = map[string]*cronjob.Pipelines{}, map[string]*plannedJobs{}
+	p.pipelines, p.jobs = map[string]*view.Pipelines{}, map[string]*plannedJobs{}
 	source := &query.Source{Client: client, Clock: f.Clock}
 	var changes []change
 	for _, object := range objects {

@@ -21,6 +21,9 @@ import (
 	"github.com/drover-dev/drover/internal/apis/volcano/flow"
 	"github.com/drover-dev/drover/internal/apis/volcano/scheduling"
 	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
+	"github.com/drover-dev/drover/internal/core/cronjob/view"
 	"github.com/drover-dev/drover/internal/core/job"
 	"github.com/drover-dev/drover/internal/core/jobflow"
 	"github.com/drover-dev/drover/internal/core/vcjob"
@@ -37,8 +40,8 @@ type predictor struct {
 	now        time.Time // in the time zone of schedules that set none
 	standalone bool
 	objects    []*object
-	pipelines  map[string]*cronjob.Pipelines // by namespace; see pipelinesIn
-	jobs       map[string]*plannedJobs       // likewise
+	pipelines  map[string]*view.Pipelines // by namespace; see pipelinesIn
+	jobs       map[string]*plannedJobs    // likewise
 }
 
 func (p *predictor) predict(ctx context.Context, o *object) error {
@@ -230,7 +233,7 @@ func (p *predictor) flow(ctx context.Context, o *object, f *flow.JobFlow) error 
 func (p *predictor) cronJob(ctx context.Context, o *object) error {
 	facts := o.kind.Cron.Facts(o.after)
 	after := cronjob.Observed{CronJob: facts, Now: p.now, Options: o.kind.Cron.Options, Steps: p.pipelines[o.Namespace].Step}
-	role := cronjob.StoredRole(facts)
+	role := record.StoredRole(facts)
 	var before *cronjob.Observed
 	if o.Operation == create {
 		facts.Created = p.now
@@ -242,11 +245,11 @@ func (p *predictor) cronJob(ctx context.Context, o *object) error {
 		stored.Steps = after.Steps
 		before, after.Children, facts.Status = &stored, stored.Children, stored.CronJob.Status
 		facts.History, facts.Backfills = stored.CronJob.History, stored.CronJob.Backfills
-		if role = cronjob.StoredRole(facts); p.standalone && role == cronjob.Observer {
-			role = cronjob.Sole // a standalone cluster has no built-in controller
+		if role = record.StoredRole(facts); p.standalone && role == spec.Observer {
+			role = spec.Sole // a standalone cluster has no built-in controller
 		}
 		if stored.CronJob.Adopted && !facts.Adopted && !p.standalone {
-			role = cronjob.Observer
+			role = spec.Observer
 			if err := cronjob.CheckRelease(stored); err != nil {
 				o.note("%v", err)
 			}
@@ -282,7 +285,7 @@ func describeRuns(o *object, f *cronjob.Forecast, now time.Time) {
 	}
 	for _, s := range f.Deferred {
 		o.note("the past run of %s starts as soon as the CronJob or one of its Jobs changes again, or the controller restarts; %s: future-only prevents that",
-			at(s.Due), cronjob.AnnotationOnEdit)
+			at(s.Due), spec.AnnotationOnEdit)
 	}
 	switch {
 	case f.NextRun.IsZero():

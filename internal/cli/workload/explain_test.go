@@ -14,7 +14,8 @@ import (
 	clocktesting "k8s.io/utils/clock/testing"
 
 	. "github.com/drover-dev/drover/internal/cli/clitest"
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/core/pipeline"
 	"github.com/drover-dev/drover/internal/core/pipeline/start"
 )
@@ -29,11 +30,11 @@ func TestExplain(t *testing.T) {
 		}
 	}
 	step := func(name, upstream string) *batchv1.CronJob {
-		waiting := Ledger(cronjob.Tick{Due: Epoch.Add(time.Hour), Outcome: cronjob.Waiting, Detail: "cronjob/extract failed"})
+		waiting := Ledger(record.Tick{Due: Epoch.Add(time.Hour), Outcome: record.Waiting, Detail: "cronjob/extract failed"})
 		return CronJob(name, "0 * * * *", InZone("UTC"), waiting, func(c *batchv1.CronJob) { c.Annotations[pipeline.AfterAnnotation] = upstream })
 	}
 	extract := CronJob("extract", "0 * * * *", InZone("UTC"), LastScheduled(time.Hour),
-		Ledger(cronjob.Tick{Due: Epoch.Add(time.Hour), Outcome: cronjob.Started, Result: cronjob.Failed}))
+		Ledger(record.Tick{Due: Epoch.Add(time.Hour), Outcome: record.Started, Result: spec.Failed}))
 	failed := DueAt(extract, time.Hour, Failed(61*time.Minute))
 	isEvent := func(o runtime.Object) bool { _, is := o.(*corev1.Event); return is } // the fake client ignores field selectors
 	world := append(slices.DeleteFunc(troubledWorld(), isEvent),

@@ -11,14 +11,15 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 
 	. "github.com/drover-dev/drover/internal/cli/clitest"
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/core/pipeline"
 )
 
 func TestLsShowsTheResultOfARetry(t *testing.T) {
 	var objects []runtime.Object
 	for name, result := range map[string]JobOption{"failed": Failed(time.Hour), "fixed": Complete(time.Hour), "retrying": Running(1, 0, 0)} {
-		c := CronJob(name, "0 0 * * *", InZone("Etc/UTC"), LastScheduled(0), Ledger(cronjob.Tick{Due: Epoch, Outcome: cronjob.Started, Result: cronjob.Failed}))
+		c := CronJob(name, "0 0 * * *", InZone("Etc/UTC"), LastScheduled(0), Ledger(record.Tick{Due: Epoch, Outcome: record.Started, Result: spec.Failed}))
 		first := DueAt(c, 0, Failed(time.Minute))
 		objects = append(objects, c, first, Job(first.Name+"-retry-1", result, func(j *batchv1.Job) { pipeline.KeepRun(first, &j.ObjectMeta) }))
 	}

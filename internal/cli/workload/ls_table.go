@@ -14,7 +14,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/duration"
 
 	"github.com/drover-dev/drover/internal/cli/cmdutil"
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/graph"
+	"github.com/drover-dev/drover/internal/core/cronjob/view"
 	"github.com/drover-dev/drover/internal/core/pipeline"
 	"github.com/drover-dev/drover/internal/kubeclient/droverclient"
 	"github.com/drover-dev/drover/internal/query/workload"
@@ -90,7 +91,7 @@ func age(o metav1.Object, now time.Time) string {
 // rows of a watch. If that cannot be read, a row shows what the CronJob itself records.
 func (l *lister) cellReader(ctx context.Context) func(lsRow, time.Time) []string {
 	var histories workload.Histories
-	pipelines, printed := map[string]*cronjob.Pipelines{}, map[string]bool{}
+	pipelines, printed := map[string]*view.Pipelines{}, map[string]bool{}
 	return func(r lsRow, now time.Time) []string {
 		if r.kind.Cron == nil {
 			return r.kind.Cells(r.object, now)
@@ -108,10 +109,10 @@ func (l *lister) cellReader(ctx context.Context) func(lsRow, time.Time) []string
 			delete(pipelines, c.Namespace)
 		}
 		printed[key] = true
-		return workload.CronJobCells(r.kind.Cron.Facts(histories.Apply(r.object)), now, func(ref pipeline.Ref) *cronjob.Step {
+		return workload.CronJobCells(r.kind.Cron.Facts(histories.Apply(r.object)), now, func(ref pipeline.Ref) *graph.Step {
 			if pipelines[c.Namespace] == nil {
 				steps, _ := workload.LoadSteps(ctx, client, c.Namespace, now)
-				pipelines[c.Namespace] = cronjob.NewPipelines(steps)
+				pipelines[c.Namespace] = view.NewPipelines(steps)
 			}
 			return pipelines[c.Namespace].Step(ref)
 		})

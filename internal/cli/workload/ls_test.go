@@ -30,7 +30,8 @@ import (
 	"github.com/drover-dev/drover/internal/apis/drover/v1alpha1"
 	. "github.com/drover-dev/drover/internal/cli/clitest"
 	"github.com/drover-dev/drover/internal/cli/cmdutil"
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 )
 
 func lsWorld() []runtime.Object {
@@ -53,11 +54,11 @@ func cronWorld() []runtime.Object {
 		CronJob("backup", "30 2 * * *", InZone("Europe/Berlin")),
 		CronJob("paused", "* * * * *", func(c *batchv1.CronJob) { c.Spec.Suspend = ptr.To(true) }),
 		CronJob("minutely", "* * * * *", LastScheduled(59*time.Minute), Ledger(
-			cronjob.Tick{Due: Epoch.Add(58 * time.Minute), Outcome: cronjob.Started, Result: cronjob.Failed},
-			cronjob.Tick{Due: Epoch.Add(59 * time.Minute), Outcome: cronjob.Started, Result: cronjob.Complete},
+			record.Tick{Due: Epoch.Add(58 * time.Minute), Outcome: record.Started, Result: spec.Failed},
+			record.Tick{Due: Epoch.Add(59 * time.Minute), Outcome: record.Started, Result: spec.Complete},
 		)),
 		CronJob("long", "@every 90m", LastScheduled(30*time.Minute), Ledger(
-			cronjob.Tick{Due: Epoch.Add(30 * time.Minute), Outcome: cronjob.Started},
+			record.Tick{Due: Epoch.Add(30 * time.Minute), Outcome: record.Started},
 		), func(c *batchv1.CronJob) { c.Status.Active = make([]corev1.ObjectReference, 1) }),
 		CronJob("never", "0 0 31 2 *"),
 		CronJob("odd", "* * * *"),
@@ -200,12 +201,12 @@ func TestLsWatchFailsForAMissingName(t *testing.T) {
 
 func TestLsReadsResultsFromCronJobHistories(t *testing.T) {
 	cron := CronJob("nightly", "* * * * *")
-	history := func(result cronjob.Result) *v1alpha1.CronJobHistory {
-		recorded := CronJob("nightly", "* * * * *", Ledger(cronjob.Tick{Due: Epoch, Outcome: cronjob.Started, Result: result}))
+	history := func(result spec.Result) *v1alpha1.CronJobHistory {
+		recorded := CronJob("nightly", "* * * * *", Ledger(record.Tick{Due: Epoch, Outcome: record.Started, Result: result}))
 		owner := *metav1.NewControllerRef(cron, batchv1.SchemeGroupVersion.WithKind("CronJob"))
 		return &v1alpha1.CronJobHistory{
 			ObjectMeta: metav1.ObjectMeta{Namespace: Namespace, Name: cron.Name, OwnerReferences: []metav1.OwnerReference{owner}},
-			Ledger:     recorded.Annotations[cronjob.LedgerAnnotation],
+			Ledger:     recorded.Annotations[spec.LedgerAnnotation],
 		}
 	}
 	const histories = "/apis/drover.dev/v1alpha1/namespaces/default/cronjobhistories"
@@ -216,9 +217,9 @@ func TestLsReadsResultsFromCronJobHistories(t *testing.T) {
 		w.Header().Set("Content-Type", runtime.ContentTypeJSON)
 		switch out := json.NewEncoder(w); {
 		case r.URL.Path == histories:
-			out.Encode(map[string]any{"items": []any{history(cronjob.Failed)}})
+			out.Encode(map[string]any{"items": []any{history(spec.Failed)}})
 		case r.URL.Path == histories+"/nightly":
-			out.Encode(history(cronjob.Complete))
+			out.Encode(history(spec.Complete))
 		case r.URL.Query().Has("watch"): // the denial ends the command
 			out.Encode(map[string]any{"type": "MODIFIED", "object": changed})
 			out.Encode(map[string]any{"type": "ERROR", "object": map[string]any{"apiVersion": "v1", "kind": "Status", "status": "Failure", "code": 403}})

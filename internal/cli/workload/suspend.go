@@ -19,7 +19,7 @@ import (
 
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/cli/cmdutil"
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/query/workload"
 )
 
@@ -135,22 +135,22 @@ func (o *suspendOptions) patch(kind *workload.Kind, object runtime.Object) []byt
 	switch c, ok := object.(*batchv1.CronJob); {
 	case !ok:
 		return kind.SuspendPatch(o.suspend)
-	case !cronjob.IsAdopted(c):
+	case !spec.IsAdopted(c):
 		return fmt.Appendf(nil, `{"metadata":{"annotations":{%q:null,%q:null}},"spec":{"suspend":%t}}`,
-			cronjob.AnnotationScheduledBy, cronjob.AnnotationSuspend, o.suspend)
+			spec.AnnotationScheduledBy, spec.AnnotationSuspend, o.suspend)
 	case o.suspend:
-		return fmt.Appendf(nil, `{"metadata":{"annotations":{%q:"true"}},"spec":{"suspend":true}}`, cronjob.AnnotationSuspend)
+		return fmt.Appendf(nil, `{"metadata":{"annotations":{%q:"true"}},"spec":{"suspend":true}}`, spec.AnnotationSuspend)
 	}
-	return fmt.Appendf(nil, `{"metadata":{"annotations":{%q:null}}}`, cronjob.AnnotationSuspend)
+	return fmt.Appendf(nil, `{"metadata":{"annotations":{%q:null}}}`, spec.AnnotationSuspend)
 }
 
 // warnIfSyncResumes warns if a deployment tool can undo the suspension. For an adopted CronJob, the pause policy rejects that sync.
 func (o *suspendOptions) warnIfSyncResumes(ref workload.Ref, object runtime.Object) {
-	if c, ok := object.(*batchv1.CronJob); ok && cronjob.IsAdopted(c) {
+	if c, ok := object.(*batchv1.CronJob); ok && spec.IsAdopted(c) {
 		return
 	}
 	if m, ok := object.(metav1.Object); ok {
-		if owner := cronjob.SuspendOwner(m); owner != "" {
+		if owner := spec.SuspendOwner(m); owner != "" {
 			o.warn(fmt.Sprintf("%s: the next sync by %q may resume it; set spec.suspend: true in its manifest too", ref, owner))
 		}
 	}

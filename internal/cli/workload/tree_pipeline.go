@@ -16,7 +16,8 @@ import (
 
 	"github.com/drover-dev/drover/internal/cli/cmdutil"
 	cronjobcli "github.com/drover-dev/drover/internal/cli/cronjob"
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/graph"
+	"github.com/drover-dev/drover/internal/core/cronjob/view"
 	"github.com/drover-dev/drover/internal/core/pipeline"
 	"github.com/drover-dev/drover/internal/query"
 	"github.com/drover-dev/drover/internal/query/workload"
@@ -59,7 +60,7 @@ func (o *treeOptions) pipelineTree(ctx context.Context, client kubernetes.Interf
 }
 
 // stepLine names a step's own scheduled time only if that differs from due. step is nil if the CronJob does not exist.
-func stepLine(run cronjob.StepRun, step *cronjob.Step, due time.Time, zone *time.Location) string {
+func stepLine(run view.StepRun, step *graph.Step, due time.Time, zone *time.Location) string {
 	line := run.Step.String() + "  " + run.Outcome
 	if !run.Time.IsZero() && !run.Time.Equal(due) {
 		line += "  for " + run.Time.In(zone).Format(time.RFC3339)
@@ -75,7 +76,7 @@ func stepLine(run cronjob.StepRun, step *cronjob.Step, due time.Time, zone *time
 }
 
 // jobLine describes the Job that decides a run, and why it has failed or has not started.
-func (o *treeOptions) jobLine(ctx context.Context, client kubernetes.Interface, namespace string, run cronjob.StepRun) string {
+func (o *treeOptions) jobLine(ctx context.Context, client kubernetes.Interface, namespace string, run view.StepRun) string {
 	ref := pipeline.Ref{Kind: pipeline.KindJob, Name: run.Job}
 	if run.Step.Kind == pipeline.KindVolcanoCronJob {
 		ref.Kind = pipeline.KindVolcanoJob

@@ -13,6 +13,7 @@ import (
 
 	"github.com/drover-dev/drover/internal/controller/reconcile"
 	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/kubeclient/limiter"
 )
 
@@ -52,7 +53,7 @@ func (s *cronSync[C, J]) delete(ctx context.Context, d cronjob.Deletion) error {
 }
 
 // start creates a Job. If its name is taken, the outcome holds the existing Job.
-func (s *cronSync[C, J]) start(ctx context.Context, start cronjob.Start) cronjob.StartOutcome {
+func (s *cronSync[C, J]) start(ctx context.Context, start spec.Start) cronjob.StartOutcome {
 	j, err := s.c.api.CreateJob(ctx, s.c.kind.jobFor(s.cron, start))
 	now := s.c.clock.Now()
 	switch {

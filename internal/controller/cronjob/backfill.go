@@ -15,6 +15,8 @@ import (
 	"github.com/drover-dev/drover/internal/controller/informers"
 	"github.com/drover-dev/drover/internal/controller/reconcile"
 	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/backfill"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/kubeclient/droverclient"
 )
 
@@ -44,26 +46,26 @@ func (s *cronSync[C, J]) syncBackfills(ctx context.Context) error {
 	if err := s.writeHistory(ctx, ""); err != nil {
 		return err
 	}
-	if s.role == cronjob.Observer {
+	if s.role == spec.Observer {
 		return advanceErr
 	}
-	if mirror := cronjob.MirroredBackfill(s.facts); mirror != s.facts.Annotations[cronjob.BackfillAnnotation] {
-		return cmp.Or(s.store(ctx, s.facts.Status, cronjob.BackfillAnnotation, mirror), advanceErr)
+	if mirror := backfill.Mirror(s.facts); mirror != s.facts.Annotations[spec.BackfillAnnotation] {
+		return cmp.Or(s.store(ctx, s.facts.Status, spec.BackfillAnnotation, mirror), advanceErr)
 	}
 	return advanceErr
 }
 
 // advanceResource advances the running Backfill.
 func (s *cronSync[C, J]) advanceResource(ctx context.Context) error {
-	object := cronjob.RunningBackfill(s.facts)
+	object := backfill.Running(s.facts)
 	if object == nil {
 		return nil
 	}
-	b, err := cronjob.ProgressOf(object)
+	b, err := backfill.StateOf(object)
 	if err != nil {
-		return s.writeBackfillStatus(ctx, object, cronjob.InvalidProgress(object, err, s.c.clock.Now()))
+		return s.writeBackfillStatus(ctx, object, backfill.InvalidProgress(object, err, s.c.clock.Now()))
 	}
-	b = cronjob.CatchUpWithAnnotation(s.facts, b)
+	b = backfill.CatchUpWithAnnotation(s.facts, b)
 	if object.Spec.Cancel {
 		if err := s.cancel(ctx, &b); err != nil {
 			return err
@@ -76,18 +78,18 @@ func (s *cronSync[C, J]) advanceResource(ctx context.Context) error {
 		return s.refresh(ctx)
 	}, func() (bool, error) {
 		writes := s.backfillWrites
-		err := s.writeBackfillStatus(ctx, object, cronjob.StatusOf(object, &b, s.c.clock.Now()))
+		err := s.writeBackfillStatus(ctx, object, backfill.StatusOf(object, &b, s.c.clock.Now()))
 		return s.backfillWrites > writes, err
 	})
 }
 
 // advanceAnnotation advances the backfill in the CronJob's annotation, on a cluster without Drover's CRDs.
 func (s *cronSync[C, J]) advanceAnnotation(ctx context.Context) error {
-	b, _ := cronjob.ReadBackfill(s.facts) // Decide reports an invalid annotation
+	b, _ := backfill.FromAnnotation(s.facts) // Decide reports an invalid annotation
 	switch {
 	case b.Done():
 		return nil
-	case s.role == cronjob.Observer: // there is nowhere to store the progress
+	case s.role == spec.Observer: // there is nowhere to store the progress
 		if !s.state.reportedBlocked {
 			s.c.events.Event(s.cron, corev1.EventTypeWarning, "BackfillBlocked", "The backfill cannot run: "+droverclient.InstallHint)
 		}
@@ -97,7 +99,7 @@ func (s *cronSync[C, J]) advanceAnnotation(ctx context.Context) error {
 	before := b.Encode()
 	return s.advance(ctx, &b, time.Time{}, func() error { return s.refresh(ctx) }, func() (bool, error) {
 		if after := b.Encode(); after != before {
-			return true, s.store(ctx, s.facts.Status, cronjob.BackfillAnnotation, after)
+			return true, s.store(ctx, s.facts.Status, spec.BackfillAnnotation, after)
 		}
 		return false, nil
 	})
@@ -105,19 +107,19 @@ func (s *cronSync[C, J]) advanceAnnotation(ctx context.Context) error {
 
 // advance records the finished Jobs of b, starts the next ones, and stores the progress. refresh must fail if b is outdated:
 // a stale cache could hide a cancellation, or progress whose Jobs have been pruned since.
-func (s *cronSync[C, J]) advance(ctx context.Context, b *cronjob.Backfill, created time.Time, refresh func() error, store func() (changed bool, err error)) error {
+func (s *cronSync[C, J]) advance(ctx context.Context, b *backfill.State, created time.Time, refresh func() error, store func() (changed bool, err error)) error {
 	for _, due := range b.Active {
 		result, err := s.resultOf(ctx, b.JobName(s.facts.Name, due))
 		if err != nil {
 			return err
 		}
-		if result != cronjob.Running {
+		if result != spec.Running {
 			b.Finished(due, result)
 		}
 	}
 	o := s.observe(s.c.clock.Now())
 	o.Children = slices.Concat(o.Children, s.state.pruned, s.state.deletedJobs())
-	plan := b.Advance(o, created)
+	plan := cronjob.AdvanceBackfill(o, b, created)
 	s.state.wakeBackfill(plan.Wake)
 	if len(plan.Start) > 0 {
 		if err := refresh(); err != nil {
@@ -138,13 +140,13 @@ func (s *cronSync[C, J]) advance(ctx context.Context, b *cronjob.Backfill, creat
 			s.c.events.Event(s.cron, corev1.EventTypeNormal, "BackfillFinished", fmt.Sprintf("Backfill %d finished: %s", b.ID, b.Progress()))
 		}
 	}
-	s.state.pruned = slices.DeleteFunc(s.state.pruned, func(j cronjob.Child) bool { return !slices.ContainsFunc(b.Active, j.Due.Equal) })
+	s.state.pruned = slices.DeleteFunc(s.state.pruned, func(j spec.Child) bool { return !slices.ContainsFunc(b.Active, j.Due.Equal) })
 	return startErr
 }
 
 // cancel drops the pending runs of b. The cancellation itself may have made the status write after the last starts conflict,
 // and the cache may not show those Jobs yet.
-func (s *cronSync[C, J]) cancel(ctx context.Context, b *cronjob.Backfill) error {
+func (s *cronSync[C, J]) cancel(ctx context.Context, b *backfill.State) error {
 	for len(b.Pending) > 0 {
 		name := b.JobName(s.facts.Name, b.Pending[0])
 		if _, known := s.knownJob(name); !known {
@@ -162,7 +164,7 @@ func (s *cronSync[C, J]) cancel(ctx context.Context, b *cronjob.Backfill) error 
 	return nil
 }
 
-func (s *cronSync[C, J]) startBackfillJobs(ctx context.Context, b *cronjob.Backfill, starts []cronjob.Start) error {
+func (s *cronSync[C, J]) startBackfillJobs(ctx context.Context, b *backfill.State, starts []spec.Start) error {
 	for _, start := range starts {
 		if _, known := s.knownJob(start.Name); !known {
 			if r := s.start(ctx, start); r.Job == nil || r.Err != nil && r.Job.Controller != s.state.uid {
@@ -176,14 +178,14 @@ func (s *cronSync[C, J]) startBackfillJobs(ctx context.Context, b *cronjob.Backf
 }
 
 // resultOf returns the result of a Job that has been created, and Gone if it was deleted without one.
-func (s *cronSync[C, J]) resultOf(ctx context.Context, name string) (cronjob.Result, error) {
+func (s *cronSync[C, J]) resultOf(ctx context.Context, name string) (spec.Result, error) {
 	if job, known := s.knownJob(name); known {
 		return job.Result, nil
 	}
 	job, err := s.c.api.Job(ctx, s.facts.Namespace, name)
 	if apierrors.IsNotFound(err) {
 		last, _ := s.knownJob(name) // its delete event may have arrived meanwhile
-		return cmp.Or(last.Result, cronjob.Gone), nil
+		return cmp.Or(last.Result, spec.Gone), nil
 	}
 	if err != nil {
 		return "", fmt.Errorf("reading backfill Job %s: %w", name, err)
@@ -193,7 +195,7 @@ func (s *cronSync[C, J]) resultOf(ctx context.Context, name string) (cronjob.Res
 }
 
 // knownJob finds one of the CronJob's Jobs in the cache, or among those that were deleted after finishing.
-func (s *cronSync[C, J]) knownJob(name string) (cronjob.Child, bool) {
+func (s *cronSync[C, J]) knownJob(name string) (spec.Child, bool) {
 	if job, exists, _ := s.c.jobs.GetByKey(s.facts.Namespace + "/" + name); exists {
 		child := s.c.kind.child(job.(J))
 		return child, child.Controller == s.state.uid
@@ -203,5 +205,5 @@ func (s *cronSync[C, J]) knownJob(name string) (cronjob.Child, bool) {
 			return job, true
 		}
 	}
-	return cronjob.Child{}, false
+	return spec.Child{}, false
 }

@@ -19,6 +19,8 @@ import (
 	"github.com/drover-dev/drover/internal/controller/informers"
 	"github.com/drover-dev/drover/internal/controller/reconcile"
 	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/backfill"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 )
 
 // maxBackfillWrites limits the Backfills that one sync admits, so that many of them do not delay the schedule. Each write
@@ -27,7 +29,7 @@ const maxBackfillWrites = 10
 
 // importBackfill turns a request in the CronJob's annotation into a Backfill. It reports whether one is yet to reach the cache.
 func (s *cronSync[C, J]) importBackfill(ctx context.Context) (pending bool, err error) {
-	create, cancel := cronjob.ImportBackfill(s.facts)
+	create, cancel := backfill.Import(s.facts)
 	if cancel != nil {
 		_, err := s.patchBackfill(ctx, cancel, nil, map[string]any{"cancel": true})
 		return false, err
@@ -44,10 +46,10 @@ func (s *cronSync[C, J]) importBackfill(ctx context.Context) (pending bool, err 
 		err = withHint(fmt.Errorf("creating Backfill %s: %w", create.Name, err))
 		s.c.events.Event(s.cron, corev1.EventTypeWarning, "BackfillBlocked", err.Error())
 		return true, err
-	case s.role == cronjob.Observer:
+	case s.role == spec.Observer:
 		s.c.events.Event(s.cron, corev1.EventTypeWarning, "BackfillImported", fmt.Sprintf(
 			"The progress is in Backfill %s. The annotation %s is not updated, because the built-in controller schedules this CronJob: "+
-				`upgrade the drover CLI to use "backfill --wait"`, create.Name, cronjob.BackfillAnnotation))
+				`upgrade the drover CLI to use "backfill --wait"`, create.Name, spec.BackfillAnnotation))
 	default:
 		s.c.events.Event(s.cron, corev1.EventTypeNormal, "BackfillImported", "The progress is in Backfill "+create.Name)
 	}
@@ -57,7 +59,7 @@ func (s *cronSync[C, J]) importBackfill(ctx context.Context) (pending bool, err 
 // admitBackfills makes the CronJob the owner of its Backfills, and accepts, queues or rejects the new ones. Imports go first,
 // because they may already have Jobs.
 func (s *cronSync[C, J]) admitBackfills(ctx context.Context) error {
-	isImport := func(b *v1alpha1.Backfill) bool { return b.Annotations[cronjob.BackfillAnnotation] != "" }
+	isImport := func(b *v1alpha1.Backfill) bool { return b.Annotations[spec.BackfillAnnotation] != "" }
 	backfills := slices.Concat(
 		slices.DeleteFunc(slices.Clone(s.facts.Backfills), func(b *v1alpha1.Backfill) bool { return !isImport(b) }),
 		slices.DeleteFunc(slices.Clone(s.facts.Backfills), isImport))
@@ -71,7 +73,7 @@ func (s *cronSync[C, J]) admitBackfills(ctx context.Context) error {
 				return err
 			}
 		}
-		if !cronjob.IsSettled(b) && (b.Status.ID == 0 || !s.facts.Owns(b)) {
+		if !backfill.IsSettled(b) && (b.Status.ID == 0 || !s.facts.Owns(b)) {
 			if err := s.admitBackfill(ctx, b); err != nil {
 				return err
 			}
@@ -92,7 +94,7 @@ func (s *cronSync[C, J]) admitBackfill(ctx context.Context, b *v1alpha1.Backfill
 		return err
 	}
 	if status.Phase == v1alpha1.BackfillInvalid {
-		s.c.events.Event(s.cron, corev1.EventTypeWarning, "InvalidBackfill", fmt.Sprintf("Backfill %s: %s", b.Name, cronjob.Rejection(&status)))
+		s.c.events.Event(s.cron, corev1.EventTypeWarning, "InvalidBackfill", fmt.Sprintf("Backfill %s: %s", b.Name, backfill.Rejection(&status)))
 	}
 	return nil
 }
@@ -113,8 +115,8 @@ func (c *Controller[C, J]) reportMissingCronJob(ctx context.Context, key string)
 	}
 	for _, b := range c.cachedBackfills(key) {
 		next := *b
-		next.Status = cronjob.WithoutCronJob(b, c.clock.Now())
-		if cronjob.IsSettled(b) || equality.Semantic.DeepEqual(next.Status, b.Status) {
+		next.Status = backfill.WithoutCronJob(b, c.clock.Now())
+		if backfill.IsSettled(b) || equality.Semantic.DeepEqual(next.Status, b.Status) {
 			continue
 		}
 		if _, err := c.api.CronJob(ctx, namespace, name); !apierrors.IsNotFound(err) {

@@ -18,6 +18,8 @@ import (
 	"github.com/drover-dev/drover/internal/controller/informers"
 	"github.com/drover-dev/drover/internal/controller/reconciletest"
 	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/backfill"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 )
 
 const day = 24 * time.Hour
@@ -25,10 +27,10 @@ const day = 24 * time.Hour
 // requestBackfill does what the backfill command does, and returns how many times are skipped for each reason.
 func (w *cronWorld) requestBackfill(from, to time.Duration, parallel int) map[string]int {
 	o := w.observed("c")
-	b, times, err := cronjob.PlanBackfill(o, cronjob.BackfillRequest{From: reconciletest.Start.Add(from), To: reconciletest.Start.Add(to), MaxParallel: parallel})
+	b, times, err := cronjob.PlanBackfill(o, backfill.Request{From: reconciletest.Start.Add(from), To: reconciletest.Start.Add(to), MaxParallel: parallel})
 	reconciletest.Must(w.t, err)
 	if !b.Done() {
-		w.backfills.Put(cronjob.NewBackfill(o.CronJob, &b, false))
+		w.backfills.Put(backfill.NewObject(o.CronJob, &b, false))
 	}
 	skips := map[string]int{}
 	for _, t := range times {
@@ -41,9 +43,9 @@ func (w *cronWorld) requestBackfill(from, to time.Duration, parallel int) map[st
 func (w *cronWorld) requestByAnnotation(from, to time.Duration, parallel int) {
 	o := w.observed("c")
 	o.CronJob.Attach(nil, nil)
-	b, _, err := cronjob.PlanBackfill(o, cronjob.BackfillRequest{From: reconciletest.Start.Add(from), To: reconciletest.Start.Add(to), MaxParallel: parallel})
+	b, _, err := cronjob.PlanBackfill(o, backfill.Request{From: reconciletest.Start.Add(from), To: reconciletest.Start.Add(to), MaxParallel: parallel})
 	reconciletest.Must(w.t, err)
-	w.edit(withAnnotation(cronjob.BackfillAnnotation, b.Encode()))
+	w.edit(withAnnotation(spec.BackfillAnnotation, b.Encode()))
 }
 
 // apply creates a Backfill as a deployment tool does. The default range has six runs of a daily schedule.
@@ -67,19 +69,19 @@ func (w *cronWorld) editBackfill(change func(*v1alpha1.Backfill)) {
 // phases returns the phase and the Accepted message of each Backfill.
 func (w *cronWorld) phases() (phases []string) {
 	for _, b := range w.backfills.All() {
-		phases = append(phases, strings.TrimSpace(string(b.Status.Phase)+" "+cronjob.Rejection(&b.Status)))
+		phases = append(phases, strings.TrimSpace(string(b.Status.Phase)+" "+backfill.Rejection(&b.Status)))
 	}
 	return phases
 }
 
-func (w *cronWorld) backfill() *cronjob.Backfill {
+func (w *cronWorld) backfill() *backfill.State {
 	b, err := cronjob.LatestBackfill(w.observed("c"))
 	reconciletest.Must(w.t, err)
 	return &b
 }
 
-func (w *cronWorld) annotatedBackfill() *cronjob.Backfill {
-	b, err := cronjob.ReadBackfill(cronjob.FromBatch(w.cron()))
+func (w *cronWorld) annotatedBackfill() *backfill.State {
+	b, err := backfill.FromAnnotation(spec.FromBatch(w.cron()))
 	reconciletest.Must(w.t, err)
 	return &b
 }
@@ -191,7 +193,7 @@ func TestBackfillCountsJobsThatTheBuiltInControllerPrunes(t *testing.T) {
 			for _, want := range []string{"2026-02-28T22:00:00Z", "2026-03-01T05:00:00Z"} {
 				w.settle()
 				job := w.cluster.Jobs()[0]
-				same(t, "environment", []corev1.EnvVar{{Name: cronjob.ScheduledTimeEnv, Value: want}}, job.Spec.Template.Spec.Containers[0].Env[:1])
+				same(t, "environment", []corev1.EnvVar{{Name: spec.ScheduledTimeEnv, Value: want}}, job.Spec.Template.Spec.Containers[0].Env[:1])
 				w.builtInCompletes(job.Name)
 				w.cluster.Remove("default", job.Name)
 			}
@@ -314,7 +316,7 @@ func TestOlderClientFollowsAndCancelsItsBackfillInTheAnnotation(t *testing.T) {
 	b := w.annotatedBackfill()
 	same(t, "progress", "2 succeeded, 0 failed, 1 active, 3 pending", b.Progress())
 	b.Cancel("c", nil)
-	w.edit(withAnnotation(cronjob.BackfillAnnotation, b.Encode()))
+	w.edit(withAnnotation(spec.BackfillAnnotation, b.Encode()))
 	w.completeJobs(1)
 	same(t, "progress after the cancellation", "3 succeeded, 0 failed, 0 active, 0 pending, 3 canceled", w.annotatedBackfill().Progress())
 

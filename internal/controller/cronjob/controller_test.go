@@ -25,7 +25,7 @@ import (
 
 	"github.com/drover-dev/drover/internal/controller/reconcile"
 	"github.com/drover-dev/drover/internal/controller/reconciletest"
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/testutil/simulate"
 )
 
@@ -42,7 +42,7 @@ func jobAt(cron, clock string) string {
 	if err != nil {
 		panic(err)
 	}
-	return cronjob.JobName(cron, t)
+	return spec.JobName(cron, t)
 }
 
 func TestStatusIsWrittenWithoutDelay(t *testing.T) {
@@ -294,7 +294,7 @@ func TestManualJobCausesNoWarningAndCountsAsHistory(t *testing.T) {
 	cron := w.cluster.SubmitCronJob(aCronJob("c", "0 * * * *", withLimits(1, 1)))
 	w.pass(time.Second)
 	for _, name := range []string{"one", "two"} {
-		w.cluster.Submit(cronjob.JobFor(cron, cronjob.Start{Name: name}))
+		w.cluster.Submit(spec.JobFor(cron, spec.Start{Name: name}))
 		w.pass(time.Second)
 		w.cluster.EndJob("default", name, batchv1.JobComplete)
 		w.pass(2 * time.Second)

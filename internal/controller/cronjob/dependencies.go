@@ -10,6 +10,8 @@ import (
 
 	"github.com/drover-dev/drover/internal/controller/reconcile"
 	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/graph"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/core/pipeline"
 )
 
@@ -25,7 +27,7 @@ type Dependencies struct {
 // stepSource is a running controller.
 type stepSource interface {
 	// step returns a cached CronJob, or nil.
-	step(key string) *cronjob.Step
+	step(key string) *graph.Step
 	invalidate(key string, p reconcile.Priority)
 }
 
@@ -133,11 +135,11 @@ func (d *Dependencies) source(kind string) stepSource {
 }
 
 // in returns the CronJobs of a namespace.
-func (d *Dependencies) in(namespace string) cronjob.Steps {
-	return func(ref pipeline.Ref) *cronjob.Step {
+func (d *Dependencies) in(namespace string) graph.Steps {
+	return func(ref pipeline.Ref) *graph.Step {
 		source := d.source(ref.Kind)
 		if source == nil {
-			return cronjob.UnseenStep(ref)
+			return graph.UnseenStep(ref)
 		}
 		return source.step(namespace + "/" + ref.Name)
 	}
@@ -147,21 +149,21 @@ func (d *Dependencies) in(namespace string) cronjob.Steps {
 func (c *Controller[C, J]) stepKey(key string) stepKey { return stepKey{kind: c.kind.name, key: key} }
 
 // step implements stepSource. It reads only the caches, so a dependent need not wait for its upstream's sync.
-func (c *Controller[C, J]) step(key string) *cronjob.Step {
+func (c *Controller[C, J]) step(key string) *graph.Step {
 	cron, exists := c.cached(key)
 	if !exists {
 		return nil
 	}
 	facts := c.kind.facts(cron)
 	facts.Attach(c.cachedHistory(facts), c.cachedBackfills(key))
-	return cronjob.NewStep(facts, cronjob.ReadAs(c.role(facts), facts, c.zones.load, c.cfg.Local), c.cachedJobs(facts))
+	return graph.NewStep(facts, cronjob.ReadAs(c.role(facts), facts, c.zones.load, c.cfg.Local), c.cachedJobs(facts))
 }
 
 // trackDependencies updates the index for a CronJob that was added, changed or deleted, and wakes its dependents.
 func (c *Controller[C, J]) trackDependencies(cron C, deleted bool) {
 	var upstreams []stepKey
 	after, _ := pipeline.CronJobAfter(cron.GetAnnotations()) // Decide reports an invalid list
-	if len(after) > 0 && !deleted && c.role(c.kind.facts(cron)) != cronjob.Observer {
+	if len(after) > 0 && !deleted && c.role(c.kind.facts(cron)) != spec.Observer {
 		for _, d := range after {
 			upstreams = append(upstreams, stepKey{kind: d.Kind, key: cron.GetNamespace() + "/" + d.Name})
 		}

@@ -21,6 +21,8 @@ import (
 
 	"github.com/drover-dev/drover/internal/controller/reconciletest"
 	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/testutil/simulate"
 )
 
@@ -32,7 +34,7 @@ func TestStatusIsWrittenWhenAnnotationsLeaveNoRoomForTheLedger(t *testing.T) {
 			w.pass(20 * time.Minute)
 			same(t, "active", 20, len(w.cron().Status.Active))
 			same(t, "status writes", 20, w.cluster.Requests()["PUT cronjob status"])
-			_, err := cronjob.DecodeLedger(w.cron().Annotations[cronjob.LedgerAnnotation], w.cron().UID)
+			_, err := record.DecodeLedger(w.cron().Annotations[spec.LedgerAnnotation], w.cron().UID)
 			same(t, "has a ledger", room == 70, err == nil)
 			w.checkInvariants()
 		})
@@ -117,10 +119,10 @@ func TestForgedLedgerIsReplaced(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newCronWorld(t, Config{})
-			w.cluster.SubmitCronJob(aCronJob("c", "* * * * *", withAnnotation(cronjob.AnnotationConcurrency, "Enqueue"), withAnnotation(cronjob.AnnotationCatchUpLimit, "10000")))
+			w.cluster.SubmitCronJob(aCronJob("c", "* * * * *", withAnnotation(spec.AnnotationConcurrency, "Enqueue"), withAnnotation(spec.AnnotationCatchUpLimit, "10000")))
 			w.pass(time.Minute)
-			head, _, _ := strings.Cut(w.cron().Annotations[cronjob.LedgerAnnotation], ";")
-			w.edit(withAnnotation(cronjob.LedgerAnnotation, head+"; "+entry))
+			head, _, _ := strings.Cut(w.cron().Annotations[spec.LedgerAnnotation], ";")
+			w.edit(withAnnotation(spec.LedgerAnnotation, head+"; "+entry))
 			same(t, "history that a command shows", []string{"12:01:00 started"}, w.history("c"))
 			w.start()
 			w.pass(time.Minute)
@@ -137,7 +139,7 @@ func TestResultIsStoredBeforeItsJobIsPruned(t *testing.T) {
 	w.failNext("DELETE job", simulate.CrashAfter)
 	w.completeJobs(1)
 	same(t, "crashes", 1, w.crashes)
-	same(t, "result", cronjob.Complete, cronjob.History(w.observed("c"))[0].Result)
+	same(t, "result", spec.Complete, cronjob.History(w.observed("c"))[0].Result)
 }
 
 func TestDerivableLedgerIsStoredOnceItsJobIsPruned(t *testing.T) {

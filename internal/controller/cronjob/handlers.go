@@ -9,7 +9,7 @@ import (
 	"k8s.io/client-go/tools/cache"
 
 	"github.com/drover-dev/drover/internal/controller/reconcile"
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/core/pipeline"
 )
 
@@ -48,10 +48,10 @@ func (k *cronKind[C, J]) repeatOf(j J) string {
 }
 
 // cachedJobs returns the Jobs of a CronJob, and their retries.
-func (c *Controller[C, J]) cachedJobs(cron *cronjob.CronJob) []cronjob.Child {
+func (c *Controller[C, J]) cachedJobs(cron *spec.CronJob) []spec.Child {
 	owned, _ := c.jobs.ByIndex(jobsOfCronJob, string(cron.UID)) // fails only for an unknown index
 	repeats, _ := c.jobs.ByIndex(jobsOfCronJob, cron.Namespace+"/"+cron.Name)
-	children := make([]cronjob.Child, 0, len(owned)+len(repeats))
+	children := make([]spec.Child, 0, len(owned)+len(repeats))
 	for _, j := range append(owned, repeats...) {
 		if j := j.(J); j.GetNamespace() == cron.Namespace {
 			children = append(children, c.kind.child(j))
@@ -122,7 +122,7 @@ func (c *Controller[C, J]) childDeleted(j J) {
 		return
 	}
 	state := c.states.Get(key)
-	if child := c.kind.child(j); child.Result != cronjob.Running && state != nil && (state.uid == child.Controller || child.Repeat) {
+	if child := c.kind.child(j); child.Result != spec.Running && state != nil && (state.uid == child.Controller || child.Repeat) {
 		state.addDeleted(child)
 	}
 	c.enqueueOwner(j)
@@ -138,7 +138,7 @@ func (c *Controller[C, J]) enqueueOwner(j J) {
 		return
 	}
 	priority := reconcile.Normal
-	if child.Result != cronjob.Running && !child.Deleting {
+	if child.Result != spec.Running && !child.Deleting {
 		priority = reconcile.Urgent // it may release a run
 	}
 	c.cfg.Dependencies.changed(c.stepKey(key), priority)

@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 )
 
 // apiObject is a pointer to an API object.
@@ -27,11 +28,11 @@ type cronKind[C, J apiObject] struct {
 	name       string // in metrics and in drover.dev/after
 	volcano    bool
 	options    cronjob.Options
-	facts      func(C) *cronjob.CronJob
-	child      func(J) cronjob.Child
-	jobFor     func(C, cronjob.Start) J
+	facts      func(C) *spec.CronJob
+	child      func(J) spec.Child
+	jobFor     func(C, spec.Start) J
 	// withStatus returns a shallow copy of the CronJob with this status and these annotations.
-	withStatus func(C, cronjob.Status, map[string]string) C
+	withStatus func(C, spec.Status, map[string]string) C
 	// observeSkew records how late a Job was created.
 	observeSkew func(time.Duration)
 }
@@ -40,8 +41,8 @@ func batchCronKind() cronKind[*batchv1.CronJob, *batchv1.Job] {
 	return cronKind[*batchv1.CronJob, *batchv1.Job]{
 		apiVersion: batchv1.SchemeGroupVersion.String(), jobs: batchv1.Resource("jobs"),
 		name: "cronjob", options: cronjob.DefaultOptions(),
-		facts: cronjob.FromBatch, child: cronjob.ChildFromBatch, jobFor: cronjob.JobFor,
-		withStatus: func(c *batchv1.CronJob, s cronjob.Status, annotations map[string]string) *batchv1.CronJob {
+		facts: spec.FromBatch, child: spec.ChildFromBatch, jobFor: spec.JobFor,
+		withStatus: func(c *batchv1.CronJob, s spec.Status, annotations map[string]string) *batchv1.CronJob {
 			next := &batchv1.CronJob{ObjectMeta: c.ObjectMeta, Spec: c.Spec, Status: s.ToBatch()}
 			next.Annotations = annotations
 			return next

@@ -17,6 +17,8 @@ import (
 	"github.com/drover-dev/drover/internal/apis/drover"
 	"github.com/drover-dev/drover/internal/controller/informers"
 	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 )
 
 // accessPollPeriod is how often namespace labels and missing permissions are checked. Labels are polled because a
@@ -24,27 +26,27 @@ import (
 const accessPollPeriod = 10 * time.Second
 
 // roleFor returns Drover's role for a CronJob, or false if Drover must leave it alone.
-func (c *Controller[C, J]) roleFor(cron *cronjob.CronJob, memory *cronjob.Memory) (cronjob.Role, bool) {
-	if role := c.role(cron); role != cronjob.Observer || c.optedIn.Load().Has(cron.Namespace) {
+func (c *Controller[C, J]) roleFor(cron *spec.CronJob, memory *cronjob.Memory) (spec.Role, bool) {
+	if role := c.role(cron); role != spec.Observer || c.optedIn.Load().Has(cron.Namespace) {
 		return role, true
 	}
 	if cronjob.HasBackfillWork(cron) || c.cfg.Dependencies.hasDependents(c.stepKey(cron.Namespace+"/"+cron.Name)) {
-		return cronjob.Observer, true
+		return spec.Observer, true
 	}
 	// The CronJobHistory of a released CronJob is written once, to record Drover's last runs and the release itself.
-	released := cronjob.LastScheduledByDrover(cron) || memory.Record(cron, c.kind.options).Urgency == cronjob.AtOnce
-	return cronjob.Observer, released && c.histories.in(cron.Namespace) != informers.Missing
+	released := record.LastScheduledByDrover(cron) || memory.Record(cron, c.kind.options).Urgency == cronjob.AtOnce
+	return spec.Observer, released && c.histories.in(cron.Namespace) != informers.Missing
 }
 
 // role returns Drover's role for a CronJob that it handles.
-func (c *Controller[C, J]) role(cron *cronjob.CronJob) cronjob.Role {
+func (c *Controller[C, J]) role(cron *spec.CronJob) spec.Role {
 	switch {
 	case !c.cfg.Marked:
-		return cronjob.Sole
+		return spec.Sole
 	case cron.Adopted:
-		return cronjob.Shared
+		return spec.Shared
 	}
-	return cronjob.Observer
+	return spec.Observer
 }
 
 // awaitPermission returns once CronJobs can be listed, or ctx is canceled. The roles that earlier releases installed for

@@ -28,7 +28,8 @@ import (
 	"github.com/drover-dev/drover/internal/apis/drover"
 	"github.com/drover-dev/drover/internal/controller/informers"
 	"github.com/drover-dev/drover/internal/controller/reconciletest"
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/testutil/simulate"
 )
 
@@ -54,12 +55,12 @@ func (w *cronWorld) edit(change func(*batchv1.CronJob)) {
 
 func adopted(c *batchv1.CronJob) {
 	c.Spec.Suspend = new(true)
-	withAnnotation(cronjob.AnnotationScheduledBy, cronjob.ScheduledByDrover)(c)
+	withAnnotation(spec.AnnotationScheduledBy, spec.ScheduledByDrover)(c)
 }
 
 func released(c *batchv1.CronJob) {
 	c.Spec.Suspend = new(false)
-	delete(c.Annotations, cronjob.AnnotationScheduledBy)
+	delete(c.Annotations, spec.AnnotationScheduledBy)
 }
 
 // builtInCreates creates the Job of the current minute, unless it exists.
@@ -67,8 +68,8 @@ func (w *cronWorld) builtInCreates() *batchv1.Job {
 	defer func(fault func(string) simulate.Fault) { w.cluster.Fault = fault }(w.cluster.Fault)
 	w.cluster.Fault = nil
 	due := w.clock.Now().Truncate(time.Minute)
-	name := cronjob.JobName("c", due)
-	if _, err := w.cluster.PostJob(cronjob.JobFor(w.cron(), cronjob.Start{Name: name, Due: due})); !apierrors.IsAlreadyExists(err) {
+	name := spec.JobName("c", due)
+	if _, err := w.cluster.PostJob(spec.JobFor(w.cron(), spec.Start{Name: name, Due: due})); !apierrors.IsAlreadyExists(err) {
 		reconciletest.Must(w.t, err)
 	}
 	return w.cluster.FindJob("default", name)
@@ -78,7 +79,7 @@ func (w *cronWorld) builtInCreates() *batchv1.Job {
 func (w *cronWorld) builtInStarts() string {
 	j := w.builtInCreates()
 	w.cluster.EditCronJobStatus("default", "c", func(s *batchv1.CronJobStatus) {
-		s.LastScheduleTime = new(metav1.NewTime(cronjob.ChildFromBatch(j).Due))
+		s.LastScheduleTime = new(metav1.NewTime(spec.ChildFromBatch(j).Due))
 		s.Active = append(s.Active, corev1.ObjectReference{Name: j.Name, UID: j.UID})
 	})
 	return j.Name
@@ -94,7 +95,7 @@ func (w *cronWorld) builtInCompletes(name string) {
 }
 
 func TestCronJobsThatDidNotOptInAreLeftAlone(t *testing.T) {
-	w := newMarkedWorld(t, "* * * * *", withAnnotation(cronjob.AnnotationSpread, "nonsense"))
+	w := newMarkedWorld(t, "* * * * *", withAnnotation(spec.AnnotationSpread, "nonsense"))
 	w.optIn("other")
 	w.pass(5 * time.Minute)
 	same(t, "requests", "", w.takeRequests())
@@ -103,7 +104,7 @@ func TestCronJobsThatDidNotOptInAreLeftAlone(t *testing.T) {
 }
 
 func TestObserverRecordsRunsInTheCronJobHistory(t *testing.T) {
-	w := newMarkedWorld(t, "* * * * *", withPolicy(batchv1.ForbidConcurrent), withLimits(0, 0), withAnnotation(cronjob.AnnotationCatchUp, "all"))
+	w := newMarkedWorld(t, "* * * * *", withPolicy(batchv1.ForbidConcurrent), withLimits(0, 0), withAnnotation(spec.AnnotationCatchUp, "all"))
 	w.pass(time.Minute)
 	first := w.builtInStarts()
 	w.pass(150 * time.Second)
@@ -150,15 +151,15 @@ func TestRunsPrunedWhileTheObserverWasDownAreNotCalledMissed(t *testing.T) {
 func TestObserverMovesAnOldLedgerWithoutWritingToTheCronJob(t *testing.T) {
 	w := newMarkedWorld(t, "* * * * *")
 	due := reconciletest.Start.Add(time.Minute)
-	old := cronjob.Ledger{Until: due, Key: w.observed("c").Rules.Key(), BuiltIn: true, Ticks: []cronjob.Tick{
-		{Due: due, Through: due, Count: 1, Outcome: cronjob.SkippedActive, Detail: "c-1"},
+	old := record.Ledger{Until: due, Key: w.observed("c").Rules.Key, BuiltIn: true, Ticks: []record.Tick{
+		{Due: due, Through: due, Count: 1, Outcome: record.SkippedActive, Detail: "c-1"},
 	}}.Encode(w.cron().UID)
-	w.stopped(2*time.Minute, func() { w.edit(withAnnotation(cronjob.LedgerAnnotation, old)) })
+	w.stopped(2*time.Minute, func() { w.edit(withAnnotation(spec.LedgerAnnotation, old)) })
 	w.builtInStarts()
 	w.pass(30 * time.Second)
 	want := []string{"12:01:00 skipped: still active", "12:02:00 started"}
 	same(t, "history", want, w.history("c"))
-	same(t, "annotation", old, w.cron().Annotations[cronjob.LedgerAnnotation])
+	same(t, "annotation", old, w.cron().Annotations[spec.LedgerAnnotation])
 	same(t, "last run", "started", w.histories.All()[0].LastRun.Outcome)
 
 	w.edit(func(c *batchv1.CronJob) { c.Annotations = nil })
@@ -201,21 +202,21 @@ func TestHistoryStaysWholeAcrossHandoversAndRestarts(t *testing.T) {
 		if i%2 == 0 {
 			w.builtInStarts()
 		}
-		name := cronjob.JobName("c", w.clock.Now())
+		name := spec.JobName("c", w.clock.Now())
 		w.builtInCompletes(name)
 		w.cluster.Remove("default", name)
 		w.pass(10 * time.Second)
 		w.stopped(0, func() { w.edit([]func(*batchv1.CronJob){adopted, released}[i%2]) })
 		want = append(want, fmt.Sprintf("12:%02d:00 started", i+1))
 		same(t, "history", want, w.history("c"))
-		same(t, "role", []cronjob.Role{cronjob.Shared, cronjob.Observer}[i%2], w.observed("c").Rules.Role())
+		same(t, "role", []spec.Role{spec.Shared, spec.Observer}[i%2], w.observed("c").Rules.Role)
 	}
 }
 
 func TestAdoptedCronJobLeavesFinishedJobsToTheBuiltInController(t *testing.T) {
 	w := newMarkedWorld(t, "* * * * *", adopted, withLimits(0, 0))
 	w.settle()
-	same(t, "confirmed", true, cronjob.AdoptionConfirmed(cronjob.FromBatch(w.cron())))
+	same(t, "confirmed", true, record.AdoptionConfirmed(spec.FromBatch(w.cron())))
 	w.takeRequests()
 	w.pass(time.Minute)
 	same(t, "requests of a start", "GET cronjob, POST job, PUT cronjob status", w.takeRequests())
@@ -224,7 +225,7 @@ func TestAdoptedCronJobLeavesFinishedJobsToTheBuiltInController(t *testing.T) {
 	w.work(10)
 	w.pass(time.Second)
 	same(t, "requests when it finishes", "", w.takeRequests())
-	w.edit(withAnnotation(cronjob.AnnotationSuspend, "true"))
+	w.edit(withAnnotation(spec.AnnotationSuspend, "true"))
 	w.pass(time.Minute)
 	same(t, "Jobs", []string{jobAt("c", "12:01:00")}, w.jobs())
 	same(t, "active", 0, len(w.cron().Status.Active))
@@ -253,7 +254,7 @@ func TestAReleaseThatTheCacheHidesStartsNothingTwice(t *testing.T) {
 	w.work(10)
 	w.pass(30 * time.Second)
 	same(t, "Jobs", nil, w.jobs())
-	same(t, "role", cronjob.Observer, w.observed("c").Rules.Role())
+	same(t, "role", spec.Observer, w.observed("c").Rules.Role)
 	same(t, "states", nil, w.c.states.Keys())
 }
 
@@ -264,12 +265,12 @@ func TestRandomHandoversRunEveryScheduledTimeOnce(t *testing.T) {
 			rng := rand.New(rand.NewPCG(seed, 0))
 			w := newMarkedWorld(t, "* * * * *")
 			for _, note := range [][2]string{
-				{cronjob.AnnotationDST, "once"},
-				{cronjob.AnnotationSpread, "20s"},
-				{cronjob.AnnotationCatchUp, "all"},
-				{cronjob.AnnotationCatchUp, "none"},
-				{cronjob.AnnotationOnEdit, "future-only"},
-				{cronjob.AnnotationConcurrency, "Enqueue"},
+				{spec.AnnotationDST, "once"},
+				{spec.AnnotationSpread, "20s"},
+				{spec.AnnotationCatchUp, "all"},
+				{spec.AnnotationCatchUp, "none"},
+				{spec.AnnotationOnEdit, "future-only"},
+				{spec.AnnotationConcurrency, "Enqueue"},
 			} {
 				if rng.IntN(3) == 0 {
 					w.edit(withAnnotation(note[0], note[1]))

@@ -15,6 +15,9 @@ import (
 	"github.com/drover-dev/drover/internal/apis/drover/v1alpha1"
 	"github.com/drover-dev/drover/internal/controller/reconciletest"
 	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
+	"github.com/drover-dev/drover/internal/core/cronjob/view"
 	"github.com/drover-dev/drover/internal/core/pipeline"
 )
 
@@ -32,7 +35,7 @@ func inZone(zone string) func(*batchv1.CronJob) {
 	return func(c *batchv1.CronJob) { c.Spec.TimeZone = &zone }
 }
 
-var catchUpAll = withAnnotation(cronjob.AnnotationCatchUp, "all")
+var catchUpAll = withAnnotation(spec.AnnotationCatchUp, "all")
 
 // newChainWorld returns the hourly pipeline a, b, c, in which every Job is pruned as soon as it finishes. options apply to all three.
 func newChainWorld(t *testing.T, options ...func(*batchv1.CronJob)) *cronWorld {
@@ -64,17 +67,17 @@ func (w *cronWorld) retry(old *batchv1.Job) string {
 
 // trigger creates what "drover trigger" does, for a time unless that is zero.
 func (w *cronWorld) trigger(cron string, due time.Time) string {
-	start := cronjob.Start{Name: fmt.Sprint(cron, "-m", w.cluster.Version())}
+	start := spec.Start{Name: fmt.Sprint(cron, "-m", w.cluster.Version())}
 	if !due.IsZero() {
-		start.Date = &cronjob.RunDate{Scheduled: due}
+		start.Date = &spec.RunDate{Scheduled: due}
 	}
-	return w.cluster.Submit(cronjob.JobFor(w.cluster.FindCronJob("default", cron), start)).Name
+	return w.cluster.Submit(spec.JobFor(w.cluster.FindCronJob("default", cron), start)).Name
 }
 
 // causes returns the stored history of a CronJob, one line per entry.
 func (w *cronWorld) causes(name string) (lines []string) {
 	for _, t := range cronjob.History(w.observed(name)) {
-		lines = append(lines, strings.TrimSuffix(fmt.Sprintf("%s %s, %s", t.Through.Format("15:04"), t, t.TrustedWhy()), ", "))
+		lines = append(lines, strings.TrimSuffix(fmt.Sprintf("%s %s, %s", t.Through.Format("15:04"), t, view.TrustedWhy(t)), ", "))
 	}
 	return lines
 }
@@ -121,7 +124,7 @@ func TestOnlyASuccessForTheSameTimeReleasesARun(t *testing.T) {
 		"plain trigger":          {func(w *cronWorld, _ *batchv1.Job) string { return w.trigger("a", time.Time{}) }, false},
 		"backfill": {func(w *cronWorld, _ *batchv1.Job) string {
 			w.apply("again", func(s *v1alpha1.BackfillSpec) {
-				s.CronJobRef.Name, s.To, s.Times = "a", "2026-03-01T13:00:00Z", cronjob.Times{oneOClock}.String()
+				s.CronJobRef.Name, s.To, s.Times = "a", "2026-03-01T13:00:00Z", record.Times{oneOClock}.String()
 			})
 			return jobAt("a-b1", "13:00:00")
 		}, true},
@@ -245,12 +248,12 @@ func TestSkippedDatesAreNeitherMissedNorCaughtUp(t *testing.T) {
 	w.sleep(60 * time.Hour) // until 4 March, 09:00 in Tokyo
 	w.completeJobs(1)
 	same(t, "history", []string{"15:00:00 missed: controller away", "15:00:00-15:00:00 (2) skipped: calendar"}, w.history("b"))
-	later := cronjob.JobName("later", time.Date(2026, 3, 3, 21, 0, 0, 0, time.UTC)) // it needs the last run before the skipped dates
+	later := spec.JobName("later", time.Date(2026, 3, 3, 21, 0, 0, 0, time.UTC)) // it needs the last run before the skipped dates
 	same(t, "Jobs", []string{jobAt("a", "15:00:00"), later}, w.jobs())
 	next := time.Date(2026, 3, 4, 15, 0, 0, 0, time.UTC)
 	w.pass(next.Sub(w.clock.Now()))
 	w.completeJobs(1)
-	same(t, "environment", []string{"2026-03-05T00:00:00+09:00", "2026-03-05", "2026-03-02T00:00:00+09:00"}, w.env(cronjob.JobName("b", next)))
+	same(t, "environment", []string{"2026-03-05T00:00:00+09:00", "2026-03-05", "2026-03-02T00:00:00+09:00"}, w.env(spec.JobName("b", next)))
 }
 
 func TestAnUpstreamOfTheBuiltInControllerIsRecorded(t *testing.T) {
@@ -288,18 +291,18 @@ func TestBackfillsObeyStartConditions(t *testing.T) {
 		" 2025-01-01T06:00:00Z  cronjob/a has no recorded result" +
 		" 2025-01-03T06:00:00Z  cronjob/a has no recorded result; backfill the upstream, or set spec.ignoreAfter"}, w.phases())
 	request("a", "a")
-	w.end(cronjob.JobName("a-b1", day(1)), batchv1.JobFailed)
-	same(t, "Jobs", []string{cronjob.JobName("a-b1", day(3))}, w.jobs())
+	w.end(spec.JobName("a-b1", day(1)), batchv1.JobFailed)
+	same(t, "Jobs", []string{spec.JobName("a-b1", day(3))}, w.jobs())
 	w.pass(time.Minute)
 	w.completeJobs(2)
-	same(t, "failed times of b", cronjob.Times{day(1)}, cronjob.FailedTimes(w.observed("b")))
+	same(t, "failed times of b", record.Times{day(1)}, cronjob.FailedTimes(w.observed("b")))
 	same(t, "starts", 3, w.cluster.Started())
 
 	// The times that got no Job are not covered by the first backfill.
 	request("b", "b-forced", func(s *v1alpha1.BackfillSpec) { s.IgnoreAfter, s.IgnoreCalendar, s.MaxParallel = true, true, 3 })
-	same(t, "Jobs", []string{cronjob.JobName("b-b2", day(1)), cronjob.JobName("b-b2", day(2))}, w.jobs())
+	same(t, "Jobs", []string{spec.JobName("b-b2", day(1)), spec.JobName("b-b2", day(2))}, w.jobs())
 	w.completeJobs(1)
-	same(t, "failed times of b", cronjob.Times{}, cronjob.FailedTimes(w.observed("b")))
+	same(t, "failed times of b", record.Times{}, cronjob.FailedTimes(w.observed("b")))
 	w.checkInvariants()
 }
 

@@ -17,6 +17,8 @@ import (
 	"github.com/drover-dev/drover/internal/controller/reconcile"
 	"github.com/drover-dev/drover/internal/controller/reconciletest"
 	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/testutil/simulate"
 )
 
@@ -92,11 +94,11 @@ func (s *randomRun) submit(name string) {
 		cron.Spec.StartingDeadlineSeconds = ptr.To(int64(r.IntN(200)))
 	}
 	for _, note := range [][2]string{
-		{cronjob.AnnotationCatchUp, "all"},
-		{cronjob.AnnotationCatchUp, "none"},
-		{cronjob.AnnotationSpread, "40s"},
-		{cronjob.AnnotationOnEdit, "future-only"},
-		{cronjob.AnnotationConcurrency, "Enqueue"},
+		{spec.AnnotationCatchUp, "all"},
+		{spec.AnnotationCatchUp, "none"},
+		{spec.AnnotationSpread, "40s"},
+		{spec.AnnotationOnEdit, "future-only"},
+		{spec.AnnotationConcurrency, "Enqueue"},
 	} {
 		if r.IntN(6) == 0 {
 			metav1.SetMetaDataAnnotation(&cron.ObjectMeta, note[0], note[1])
@@ -225,7 +227,7 @@ func (s *randomRun) rare() {
 		if cron := w.cluster.FindCronJob("default", name); cron != nil {
 			s.trace("a Job of %s by hand", name)
 			if w.cluster.FindJob("default", "by-hand-"+name) == nil {
-				w.cluster.Submit(cronjob.JobFor(cron, cronjob.Start{Name: "by-hand-" + name}))
+				w.cluster.Submit(spec.JobFor(cron, spec.Start{Name: "by-hand-" + name}))
 			}
 		}
 	case 4:
@@ -251,7 +253,7 @@ func (s *randomRun) remove(name string) {
 		return
 	}
 	blind := slices.ContainsFunc(s.w.cluster.Jobs(), func(j *batchv1.Job) bool {
-		due := cronjob.ChildFromBatch(j).Due
+		due := spec.ChildFromBatch(j).Due
 		return metav1.IsControlledBy(j, cron) && !due.IsZero() && !isStored(cron, due)
 	})
 	s.w.cluster.RemoveCronJob("default", name)
@@ -271,7 +273,7 @@ func (s *randomRun) deleteJob() {
 	for _, j := range s.w.cluster.Jobs() {
 		ref := metav1.GetControllerOf(j)
 		cron := s.w.cluster.FindCronJob("default", ref.Name)
-		due := cronjob.ChildFromBatch(j).Due
+		due := spec.ChildFromBatch(j).Due
 		if cron == nil || due.IsZero() || !isStored(cron, due) || s.rng.IntN(2) == 0 {
 			continue
 		}
@@ -319,7 +321,7 @@ func (s *randomRun) checkAtRest(cron *batchv1.CronJob) {
 			}
 		}
 	}
-	record := w.c.states.Get(key).memory.Record(cronjob.FromBatch(cron), cronjob.DefaultOptions())
+	record := w.c.states.Get(key).memory.Record(spec.FromBatch(cron), cronjob.DefaultOptions())
 	if record.Urgency == cronjob.AtOnce || record.Urgency == cronjob.Eventually && w.c.states.Get(key).writeAt.IsZero() {
 		t.Errorf("%s has something to store (urgency %d) and does not mean to", key, record.Urgency)
 	}
@@ -350,15 +352,15 @@ func (s *randomRun) checkNothingLost(cron *batchv1.CronJob) {
 	total := 0
 	for _, tick := range history {
 		total += tick.Count
-		if tick.Outcome == cronjob.Waiting && o.CronJob.Spec.Concurrency == cronjob.Allow && !o.CronJob.Spec.Suspend &&
-			cron.Annotations[cronjob.AnnotationConcurrency] == "" && tick.Through.Add(o.Rules.Offset()).Before(o.Now) {
+		if tick.Outcome == record.Waiting && o.CronJob.Spec.Concurrency == spec.Allow && !o.CronJob.Spec.Suspend &&
+			cron.Annotations[spec.AnnotationConcurrency] == "" && tick.Through.Add(o.Rules.Offset).Before(o.Now) {
 			s.t.Errorf("%s has been waiting for %v", cron.Name, tick.Due)
 		}
 	}
-	if s.edited[cron.Name] || len(history) >= cronjob.DefaultOptions().LedgerSize || o.Rules.Schedule() == nil || o.Rules.Schedule().Every() > 0 {
+	if s.edited[cron.Name] || len(history) >= cronjob.DefaultOptions().LedgerSize || o.Rules.Schedule == nil || o.Rules.Schedule.Every() > 0 {
 		return // the history is truncated, or does not follow from the schedule alone
 	}
-	want := o.Rules.Schedule().Between(s.born[cron.Name], o.Now.Add(-o.Rules.Offset())).Count
+	want := o.Rules.Schedule.Between(s.born[cron.Name], o.Now.Add(-o.Rules.Offset)).Count
 	if total != want {
 		s.t.Errorf("%s (%s): the record tells of %d due times, there were %d since %v:\n%v", cron.Name, cron.Spec.Schedule, total, want,
 			s.born[cron.Name], s.w.history(cron.Name))

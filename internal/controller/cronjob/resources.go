@@ -17,6 +17,7 @@ import (
 	"github.com/drover-dev/drover/internal/controller/informers"
 	"github.com/drover-dev/drover/internal/controller/reconcile"
 	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/kubeclient/droverclient"
 )
 
@@ -54,7 +55,7 @@ func (k *cronKind[C, J]) backfillIndexers() cache.Indexers {
 
 // targetOf returns the key of b's CronJob, or "" if that is of another API.
 func (k *cronKind[C, J]) targetOf(b *v1alpha1.Backfill) string {
-	if name, volcano := cronjob.BackfillTarget(b); name != "" && volcano == k.volcano {
+	if name, volcano := spec.BackfillTarget(b); name != "" && volcano == k.volcano {
 		return b.Namespace + "/" + name
 	}
 	return ""
@@ -120,7 +121,7 @@ func (c *Controller[C, J]) cachedBackfills(key string) []*v1alpha1.Backfill {
 	return backfills
 }
 
-func (c *Controller[C, J]) cachedHistory(cron *cronjob.CronJob) *v1alpha1.CronJobHistory {
+func (c *Controller[C, J]) cachedHistory(cron *spec.CronJob) *v1alpha1.CronJobHistory {
 	item, _, _ := c.histories.cache.GetByKey(cron.Namespace + "/" + cron.HistoryName())
 	history, _ := item.(*v1alpha1.CronJobHistory)
 	return history

@@ -15,10 +15,12 @@ import (
 	"github.com/drover-dev/drover/internal/apis/drover/v1alpha1"
 	"github.com/drover-dev/drover/internal/controller/reconcile"
 	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/backfill"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 )
 
 // maxPrunedJobs limits cronState.pruned. It is twice the number of Jobs that a backfill can wait for.
-const maxPrunedJobs = 2 * cronjob.MaxBackfillParallel
+const maxPrunedJobs = 2 * backfill.MaxParallel
 
 // cronState is what the controller remembers about one CronJob between syncs.
 type cronState[C apiObject] struct {
@@ -30,12 +32,12 @@ type cronState[C apiObject] struct {
 	stats   atomic.Pointer[runStats] // nil before the first decision
 
 	mu      sync.Mutex
-	deleted []cronjob.Child // finished Jobs that were deleted since the last decision
+	deleted []spec.Child // finished Jobs that were deleted since the last decision
 
 	// The remaining fields belong to the worker that syncs the key.
 
 	decided     string // resource version that the last decision covers
-	rules       *cronjob.Rules
+	rules       *spec.Rules
 	rulesFrom   rulesSource
 	memory      cronjob.Memory
 	wakeAt      time.Time // of the next decision; zero if none is planned
@@ -45,7 +47,7 @@ type cronState[C apiObject] struct {
 
 	backfills       map[types.UID]*v1alpha1.Backfill // versions that are newer than the cache
 	backfillAt      time.Time                        // when a Backfill can continue; zero if none
-	pruned          []cronjob.Child                  // backfill Jobs taken from deleted, until their backfill has recorded them
+	pruned          []spec.Child                     // backfill Jobs taken from deleted, until their backfill has recorded them
 	reportedBlocked bool                             // the event for a backfill that lacks the CRDs was emitted
 }
 
@@ -59,14 +61,14 @@ func (s *cronState[C]) wakeBackfill(at time.Time) {
 // addDeleted keeps the result of a finished Job that has been deleted.
 //
 // Differs: upstream reports such a Job as missing, and does not count its success.
-func (s *cronState[C]) addDeleted(j cronjob.Child) {
+func (s *cronState[C]) addDeleted(j spec.Child) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	j.Deleting = true
 	s.deleted = append(s.deleted, j)
 }
 
-func (s *cronState[C]) deletedJobs() []cronjob.Child {
+func (s *cronState[C]) deletedJobs() []spec.Child {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Clone(s.deleted)
@@ -84,19 +86,19 @@ func (s *cronState[C]) commit(a *cronjob.Accounting, adopted bool, n int) {
 		}
 	}
 	s.pruned = slices.Delete(s.pruned, 0, max(0, len(s.pruned)-maxPrunedJobs))
-	s.deleted = append([]cronjob.Child(nil), s.deleted[n:]...)
+	s.deleted = append([]spec.Child(nil), s.deleted[n:]...)
 }
 
-// rulesSource identifies the inputs of cronjob.Rules, so that they are parsed only when these change.
+// rulesSource identifies the inputs of spec.Rules, so that they are parsed only when these change.
 type rulesSource struct {
 	generation  int64
 	annotations string // Drover's, sorted and joined; a map would take ten times the memory
 }
 
-func rulesSourceOf(c *cronjob.CronJob) rulesSource {
+func rulesSourceOf(c *spec.CronJob) rulesSource {
 	var pairs []string
 	for key, value := range c.Annotations {
-		if strings.HasPrefix(key, "drover.dev/") && key != cronjob.LedgerAnnotation {
+		if strings.HasPrefix(key, "drover.dev/") && key != spec.LedgerAnnotation {
 			pairs = append(pairs, key+strconv.Quote(value))
 		}
 	}

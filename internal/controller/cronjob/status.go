@@ -15,6 +15,7 @@ import (
 	"github.com/drover-dev/drover/internal/controller/informers"
 	"github.com/drover-dev/drover/internal/controller/reconcile"
 	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 )
 
 const (
@@ -32,7 +33,7 @@ func (s *cronSync[C, J]) writeIfDue(ctx context.Context) error {
 	planned := s.state.writeAt
 	s.state.writeAt = time.Time{}
 	switch now := s.c.clock.Now().Round(0); {
-	case r.Urgency == cronjob.Nothing, s.role == cronjob.Observer && s.c.histories.in(s.facts.Namespace) != informers.Available:
+	case r.Urgency == cronjob.Nothing, s.role == spec.Observer && s.c.histories.in(s.facts.Namespace) != informers.Available:
 		return nil
 	case s.state.deniedUntil.After(now):
 		s.state.writeAt = s.state.deniedUntil
@@ -49,12 +50,12 @@ func (s *cronSync[C, J]) writeIfDue(ctx context.Context) error {
 		return nil
 	}
 	if err := s.write(ctx, r); err != nil {
-		if s.role == cronjob.Observer && apierrors.IsForbidden(err) {
+		if s.role == spec.Observer && apierrors.IsForbidden(err) {
 			s.state.deniedUntil = s.c.clock.Now().Round(0).Add(historyWriteDelay)
 		}
 		return err
 	}
-	if s.state.afterWrite || s.role == cronjob.Observer { // an observer may be done with a released CronJob
+	if s.state.afterWrite || s.role == spec.Observer { // an observer may be done with a released CronJob
 		s.c.invalidate(s.key, reconcile.Normal)
 	}
 	return nil
@@ -62,10 +63,10 @@ func (s *cronSync[C, J]) writeIfDue(ctx context.Context) error {
 
 // write stores the status and the run history. An observer never writes to the CronJob.
 func (s *cronSync[C, J]) write(ctx context.Context, r cronjob.Record) (err error) {
-	if s.role == cronjob.Observer {
+	if s.role == spec.Observer {
 		err = s.writeHistory(ctx, r.Ledger)
 	} else {
-		err = s.store(ctx, r.Status, cronjob.LedgerAnnotation, r.Ledger)
+		err = s.store(ctx, r.Status, spec.LedgerAnnotation, r.Ledger)
 	}
 	if err == nil {
 		s.state.memory = s.state.memory.Written()
@@ -74,7 +75,7 @@ func (s *cronSync[C, J]) write(ctx context.Context, r cronjob.Record) (err error
 }
 
 // store writes a status and one annotation, which an empty value removes.
-func (s *cronSync[C, J]) store(ctx context.Context, status cronjob.Status, key, value string) error {
+func (s *cronSync[C, J]) store(ctx context.Context, status spec.Status, key, value string) error {
 	annotations := make(map[string]string, len(s.facts.Annotations)+1)
 	maps.Copy(annotations, s.facts.Annotations)
 	annotations[key] = value
@@ -106,7 +107,7 @@ func (c *Controller[C, J]) flush(ctx context.Context) {
 	workqueue.ParallelizeUntil(ctx, c.cfg.Workers, len(keys), func(i int) {
 		s := c.beginSync(keys[i])
 		// After a handover, the memory is outdated until the next decision.
-		if s == nil || s.state.rules == nil || s.state.rules.Role() != s.role {
+		if s == nil || s.state.rules == nil || s.state.rules.Role != s.role {
 			return
 		}
 		if r := s.state.memory.Record(s.facts, c.kind.options); r.Urgency != cronjob.Nothing {

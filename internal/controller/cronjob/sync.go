@@ -14,6 +14,8 @@ import (
 	"github.com/drover-dev/drover/internal/apis/drover/v1alpha1"
 	"github.com/drover-dev/drover/internal/controller/reconcile"
 	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/kubeclient/limiter"
 )
 
@@ -36,9 +38,9 @@ type cronSync[C, J apiObject] struct {
 	c     *Controller[C, J]
 	key   string
 	state *cronState[C]
-	cron  C                // the newest known version
-	facts *cronjob.CronJob // of cron
-	role  cronjob.Role
+	cron  C             // the newest known version
+	facts *spec.CronJob // of cron
+	role  spec.Role
 
 	history        *v1alpha1.CronJobHistory // the one with the CronJob's name, whatever its owner
 	backfillWrites int
@@ -120,7 +122,7 @@ func (c *Controller[C, J]) beginSync(key string) *cronSync[C, J] {
 func (s *cronSync[C, J]) decide(ctx context.Context) error {
 	state, now := s.state, s.c.clock.Now()
 	due := !state.wakeAt.IsZero() && !state.wakeAt.After(now)
-	if !state.stale.Swap(false) && !due && state.decided == s.cron.GetResourceVersion() && s.role != cronjob.Observer {
+	if !state.stale.Swap(false) && !due && state.decided == s.cron.GetResourceVersion() && s.role != spec.Observer {
 		return nil
 	}
 	state.decided = "" // so that a retry decides again
@@ -131,7 +133,7 @@ func (s *cronSync[C, J]) decide(ctx context.Context) error {
 	if len(plan.Because) > 0 {
 		s.c.log.Debug("Decided", "cronJob", s.key, "because", plan.Because)
 	}
-	if s.role == cronjob.Shared && len(plan.Start) > 0 {
+	if s.role == spec.Shared && len(plan.Start) > 0 {
 		// The cache may hide a release, after which the built-in controller can already have run and pruned this Job.
 		if err := s.refresh(ctx); err != nil {
 			return err
@@ -146,7 +148,7 @@ func (s *cronSync[C, J]) decide(ctx context.Context) error {
 		a.Wake = check
 	}
 	state.commit(&a, s.facts.Adopted, len(deleted))
-	if len(deleted) > 0 && s.facts.StoredLedger() == "" && s.role == cronjob.Sole {
+	if len(deleted) > 0 && record.Stored(s.facts) == "" && s.role == spec.Sole {
 		s.c.invalidate(s.key, reconcile.Low) // without these Jobs the ledger can no longer be derived, and must be written
 	}
 	state.decided, state.afterWrite = s.cron.GetResourceVersion(), plan.AfterStore
@@ -199,7 +201,7 @@ func (s *cronSync[C, J]) setAlarm(earlier ...time.Time) {
 	if deadline := s.facts.Spec.StartingDeadline; deadline != nil {
 		next.slack = min(*deadline, maxSlack)
 	}
-	if s.role == cronjob.Observer {
+	if s.role == spec.Observer {
 		next.priority = reconcile.Low
 	}
 	for _, at := range earlier {

@@ -23,7 +23,8 @@ import (
 
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/controller/reconciletest"
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/kubeclient/volcano/client"
 )
 
@@ -74,16 +75,16 @@ func TestVolcanoCronJobStartsJobOnSchedule(t *testing.T) {
 	due := reconciletest.Start.Truncate(time.Minute).Add(time.Minute)
 	clock.SetTime(due)
 	reconciletest.Must(t, c.sync(t.Context(), "ns/c"))
-	if len(api.jobs) != 1 || api.jobs[0].Name != cronjob.JobName("c", due) {
+	if len(api.jobs) != 1 || api.jobs[0].Name != spec.JobName("c", due) {
 		t.Fatalf("Jobs %v", api.jobs)
 	}
 	s := api.cron.Status
 	if len(s.Active) != 1 || s.Active[0].APIVersion != "batch.volcano.sh/v1alpha1" || !s.LastScheduleTime.Time.Equal(due) {
 		t.Errorf("status %+v", s)
 	}
-	ledger, err := cronjob.DecodeLedger(api.cron.Annotations[cronjob.LedgerAnnotation], "cron")
+	ledger, err := record.DecodeLedger(api.cron.Annotations[spec.LedgerAnnotation], "cron")
 	reconciletest.Must(t, err)
-	if len(ledger.Ticks) != 1 || ledger.Ticks[0].Outcome != cronjob.Started {
+	if len(ledger.Ticks) != 1 || ledger.Ticks[0].Outcome != record.Started {
 		t.Errorf("ledger %+v", ledger.Ticks)
 	}
 
@@ -130,7 +131,7 @@ func TestVolcanoRunHistoryIsWrittenSeparately(t *testing.T) {
 		}
 		if ledger {
 			after.Annotations = maps.Clone(after.Annotations)
-			after.Annotations[cronjob.LedgerAnnotation] = "{}"
+			after.Annotations[spec.LedgerAnnotation] = "{}"
 		}
 		return after
 	}

@@ -29,6 +29,7 @@ import (
 	"github.com/drover-dev/drover/internal/controller/reconcile"
 	"github.com/drover-dev/drover/internal/controller/reconciletest"
 	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/testutil/fakecrd"
 	"github.com/drover-dev/drover/internal/testutil/simulate"
 )
@@ -379,7 +380,7 @@ func (w *cronWorld) history(name string) []string {
 
 func (w *cronWorld) observed(name string) cronjob.Observed {
 	cron := w.cluster.FindCronJob("default", name)
-	facts := cronjob.FromBatch(cron)
+	facts := spec.FromBatch(cron)
 	facts.Attach(nil, w.backfills.All())
 	for _, h := range w.histories.All() {
 		if h.Name == name {
@@ -391,7 +392,7 @@ func (w *cronWorld) observed(name string) cronjob.Observed {
 	}
 	for _, j := range w.cluster.Jobs() {
 		if metav1.IsControlledBy(j, cron) {
-			o.Children = append(o.Children, cronjob.ChildFromBatch(j))
+			o.Children = append(o.Children, spec.ChildFromBatch(j))
 		}
 	}
 	return o
@@ -446,7 +447,7 @@ type auditedCronAPI struct {
 }
 
 func (a auditedCronAPI) StoreCronStatus(ctx context.Context, before, after *batchv1.CronJob) (string, error) {
-	if a.w.cfg.Marked && !cronjob.IsAdopted(before) {
+	if a.w.cfg.Marked && !spec.IsAdopted(before) {
 		a.w.t.Errorf("write to %s, which the built-in controller schedules", before.Name)
 	}
 	return a.simulatedCronAPI.StoreCronStatus(ctx, before, after)

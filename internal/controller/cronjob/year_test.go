@@ -15,7 +15,8 @@ import (
 	clocktesting "k8s.io/utils/clock/testing"
 
 	"github.com/drover-dev/drover/internal/controller/reconciletest"
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 )
 
 var yearsFlag = flag.Uint64("years", 1, "number of seeds for TestAYearOfAPipelineMatchesTheModel")
@@ -46,7 +47,7 @@ func (s *modelStep) cronJob() *batchv1.CronJob {
 	}{
 		{len(upstreams) > 0, after(strings.Join(upstreams, ","))},
 		{len(s.skipDays) > 0, skipping(strings.Join(s.skipDays, ","))},
-		{s.dstOnce, withAnnotation(cronjob.AnnotationDST, "once")},
+		{s.dstOnce, withAnnotation(spec.AnnotationDST, "once")},
 		{s.catchUpAll, catchUpAll},
 		{s.deadline > 0, withDeadline(int64(s.deadline.Seconds()))},
 	} {
@@ -200,7 +201,7 @@ func (y *year) planRetry(r *modelRun, job *batchv1.Job) {
 func (y *year) planExpiry(name string) {
 	y.after(1, 1, func() {
 		step, _, _ := strings.Cut(name, "-")
-		if cronjob.ResultStored(y.cluster.FindCronJob("default", step), y.cluster.FindJob("default", name)) {
+		if record.ResultStored(y.cluster.FindCronJob("default", step), y.cluster.FindJob("default", name)) {
 			y.cluster.Remove("default", name)
 		} else {
 			y.planExpiry(name)
@@ -213,14 +214,14 @@ func (y *year) checkHistories() {
 	now := y.clock.Now()
 	for _, s := range y.steps {
 		cron := y.cluster.FindCronJob("default", s.name)
-		ledger, err := cronjob.DecodeLedger(cron.Annotations[cronjob.LedgerAnnotation], cron.UID)
+		ledger, err := record.DecodeLedger(cron.Annotations[spec.LedgerAnnotation], cron.UID)
 		reconciletest.Must(y.t, err)
 		for _, r := range s.runs {
 			if r.due.After(now) || now.Sub(r.due) > 240*time.Hour {
 				continue
 			}
 			got := "no entry"
-			if i := slices.IndexFunc(ledger.Ticks, func(t cronjob.Tick) bool { return !r.due.Before(t.Due) && !r.due.After(t.Through) }); i >= 0 {
+			if i := slices.IndexFunc(ledger.Ticks, func(t record.Tick) bool { return !r.due.Before(t.Due) && !r.due.After(t.Through) }); i >= 0 {
 				got = ledger.Ticks[i].String()
 			}
 			if !strings.HasPrefix(got, r.outcome) {

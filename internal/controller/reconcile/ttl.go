@@ -15,7 +15,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/clock"
 
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 )
 
 // maxOwnerWait limits how long an expired Job waits for its owner, whose controller may be disabled.
@@ -107,8 +108,8 @@ func (t *TTL[T]) Sync(ctx context.Context, key string) error {
 // deferForBackfill requeues a backfill Job whose TTL may have passed while no controller ran. If it were deleted before
 // the CronJob controller has seen it, its scheduled time would run again or count as failed.
 func (t *TTL[T]) deferForBackfill(object T) bool {
-	left := cronjob.MinBackfillTTL - t.Clock.Since(t.firstSync)
-	if left <= 0 || object.GetLabels()[cronjob.BackfillAnnotation] == "" {
+	left := spec.MinBackfillTTL - t.Clock.Since(t.firstSync)
+	if left <= 0 || object.GetLabels()[spec.BackfillAnnotation] == "" {
 		return false
 	}
 	t.Queue.AddAfter(KeyOf(object), left)
@@ -141,13 +142,13 @@ var FromWatchCache = metav1.GetOptions{ResourceVersion: "0"}
 // time and no longer lists it as active. Manual and backfill Jobs do not move lastScheduleTime. In a pipeline, the
 // ledger must also have the result, which downstream runs need.
 func CronJobRecords(cron metav1.Object, active []corev1.ObjectReference, lastSchedule *metav1.Time, j metav1.Object) bool {
-	if !cronjob.ResultStored(cron, j) {
+	if !record.ResultStored(cron, j) {
 		return false
 	}
 	if !metav1.IsControlledBy(j, cron) {
 		return true
 	}
-	due, backfill := cronjob.ParseJobName(cron.GetName(), j.GetName())
+	due, backfill := spec.ParseJobName(cron.GetName(), j.GetName())
 	reached := due.IsZero() || backfill || lastSchedule != nil && !lastSchedule.Time.Before(due)
 	return reached && !slices.ContainsFunc(active, func(ref corev1.ObjectReference) bool { return ref.UID == j.GetUID() })
 }

@@ -12,7 +12,7 @@ import (
 
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/apis/volcano/flow"
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/core/job"
 	"github.com/drover-dev/drover/internal/core/pipeline"
 	"github.com/drover-dev/drover/internal/core/podstate"
@@ -21,7 +21,7 @@ import (
 
 // Known returns the keys that any workload or template can have, sorted. deploy/base/annotation-policy.yaml has the same list.
 func Known() []string {
-	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(job.Keys().Known, vcjob.Keys().Known, cronjob.Keys().Known, podKeys().Known))))
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(job.Keys().Known, vcjob.Keys().Known, spec.Keys().Known, podKeys().Known))))
 }
 
 // Warnings describes each unknown key of o, with the nearest known one. It returns nil for an object that is not a workload.
@@ -31,11 +31,11 @@ func Warnings(o any) []string {
 	case *batchv1.Job:
 		return ofJob("", o.Annotations, &o.Spec)
 	case *batchv1.CronJob:
-		return append(describe("", cronjob.Keys(), o.Annotations), ofJob(jobTemplate, o.Spec.JobTemplate.Annotations, &o.Spec.JobTemplate.Spec)...)
+		return append(describe("", spec.Keys(), o.Annotations), ofJob(jobTemplate, o.Spec.JobTemplate.Annotations, &o.Spec.JobTemplate.Spec)...)
 	case *batch.Job:
 		return ofVolcanoJob("", o.Annotations, &o.Spec)
 	case *batch.CronJob:
-		return append(describe("", cronjob.Keys(), o.Annotations), ofVolcanoJob(jobTemplate, o.Spec.JobTemplate.Annotations, &o.Spec.JobTemplate.Spec)...)
+		return append(describe("", spec.Keys(), o.Annotations), ofVolcanoJob(jobTemplate, o.Spec.JobTemplate.Annotations, &o.Spec.JobTemplate.Spec)...)
 	case *flow.JobTemplate:
 		return ofVolcanoJob("", o.Annotations, &o.Spec)
 	}

@@ -9,6 +9,9 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 )
 
 // Outcomes holds the results of a Plan's actions. Each list follows the plan's; a missing element was not attempted.
@@ -39,7 +42,7 @@ type CheckOutcome struct {
 type StartOutcome struct {
 	Err error
 	// Job is the created Job or, after AlreadyExists, the existing one. It is nil if that could not be read.
-	Job *Child
+	Job *spec.Child
 	At  time.Time // when the response arrived, by the controller's clock
 }
 
@@ -58,7 +61,7 @@ type Accounting struct {
 
 // Account returns the consequences of a plan and its outcomes. Call it for every plan, even one without actions.
 func Account(o Observed, p Plan, out Outcomes) Accounting {
-	a := account{o: o, p: p, m: p.next, ledger: p.ledger.clone(), at: out.At, classify: out.Classify}
+	a := account{o: o, p: p, m: p.next, ledger: p.ledger.Clone(), at: out.At, classify: out.Classify}
 	a.out.Wake = p.Wake
 	if a.at.IsZero() {
 		a.at = o.Now
@@ -68,12 +71,12 @@ func Account(o Observed, p Plan, out Outcomes) Accounting {
 	if a.replaced(out.Replace) {
 		a.started(out)
 	}
-	lost := a.ledger.losses(o.Rules)
-	a.out.Missed, a.out.Skipped = max(0, lost.missed-p.lost.missed), max(0, lost.skipped-p.lost.skipped)
+	lost := a.ledger.Losses(o.Rules)
+	a.out.Missed, a.out.Skipped = max(0, lost.Missed-p.lost.Missed), max(0, lost.Skipped-p.lost.Skipped)
 	a.out.Summary = summarize(o, a.m.pending.Apply(o.CronJob.Status), &a.ledger)
-	a.ledger.trim(max(o.Options.LedgerSize, minLedger))
+	a.ledger.Trim(max(o.Options.LedgerSize, minLedger))
 	a.m.ledger = a.ledger.Encode(o.CronJob.UID)
-	a.m.isDerivable = a.ledger.isDerivable(o)
+	a.m.isDerivable = isDerivable(&a.ledger, o)
 	if a.m.ledger == a.m.stored {
 		a.m.ledger = a.m.stored // share the string with the cache
 	} else if a.ledger.Results.Kept || o.Rules.HasStartConditions() {
@@ -91,7 +94,7 @@ type account struct {
 	o      Observed
 	p      Plan
 	m      Memory
-	ledger Ledger
+	ledger record.Ledger
 	at     time.Time
 	out    Accounting
 
@@ -117,7 +120,7 @@ func (a *account) checked(results []CheckOutcome) {
 		if err := results[i].Err; apierrors.IsNotFound(err) {
 			a.m.pending.remove(ref.UID)
 			a.emit(MissingJob, ref.Name)
-			a.ledger.recordGone(a.o.CronJob.Name, ref.Name)
+			a.ledger.RecordGone(a.o.CronJob.Name, ref.Name)
 			a.wake(a.at)
 			continue
 		}
@@ -180,8 +183,8 @@ func (a *account) replaced(results []error) bool {
 			a.failed(a.p.Start[0].Due, "could not delete "+del.Name, err)
 			return false
 		}
-		if t := a.ledger.find(del.due); t != nil && t.Outcome == Started && t.Result == Running {
-			t.Result, t.Took = Replaced, max(0, a.at.Sub(del.created)).Truncate(time.Second)
+		if t := a.ledger.Find(del.due); t != nil && t.Outcome == record.Started && t.Result == spec.Running {
+			t.Result, t.Took = spec.Replaced, max(0, a.at.Sub(del.created)).Truncate(time.Second)
 		}
 	}
 	return true
@@ -200,7 +203,7 @@ func (a *account) started(out Outcomes) {
 }
 
 // start accounts for one creation and reports whether the next may follow.
-func (a *account) start(s Start, r StartOutcome, pruned []error) bool {
+func (a *account) start(s spec.Start, r StartOutcome, pruned []error) bool {
 	switch {
 	case r.Err == nil:
 		a.emit(Created, s.Name)
@@ -242,7 +245,7 @@ func (a *account) isDenied(err error) bool {
 // exists accounts for a name that is taken: by this run's own Job after a lost response, or by another owner's.
 //
 // Differs: upstream then does not sync the CronJob again until an event arrives.
-func (a *account) exists(s Start, r StartOutcome) bool {
+func (a *account) exists(s spec.Start, r StartOutcome) bool {
 	switch {
 	case r.Job == nil:
 		a.failed(s.Due, r.Err.Error(), nil)
@@ -253,7 +256,7 @@ func (a *account) exists(s Start, r StartOutcome) bool {
 		return false
 	}
 	if due := r.Job.Due; !due.IsZero() && !due.Equal(s.Due) { // it was started for another scheduled time of the same minute
-		a.ledger.set(a.o.Rules.schedule, Tick{Due: s.Due.UTC(), Outcome: SkippedMinute})
+		a.ledger.Set(a.o.Rules.Schedule, record.Tick{Due: s.Due.UTC(), Outcome: record.SkippedMinute})
 		s.Due = due
 	}
 	a.recordJob(s, r.Job, r.Job.Created)
@@ -261,8 +264,8 @@ func (a *account) exists(s Start, r StartOutcome) bool {
 }
 
 // recordJob updates the status and the ledger for a Job that now exists.
-func (a *account) recordJob(s Start, job *Child, at time.Time) {
-	if !job.finished() {
+func (a *account) recordJob(s spec.Start, job *spec.Child, at time.Time) {
+	if !job.Finished() {
 		if !s.Due.IsZero() || s.RespectConcurrency {
 			a.m.pending.add(reference(a.o, job))
 			a.m.unseen = append(slices.Clip(a.m.unseen), sighting{job.UID, a.at})
@@ -271,20 +274,20 @@ func (a *account) recordJob(s Start, job *Child, at time.Time) {
 	if s.Due.IsZero() {
 		return
 	}
-	a.m.pending.LastSchedule = later(a.m.pending.LastSchedule, s.Due.UTC())
+	a.m.pending.LastSchedule = spec.Later(a.m.pending.LastSchedule, s.Due.UTC())
 	a.m.failedDue, a.m.failures, a.m.retryAt = time.Time{}, 0, time.Time{}
-	a.ledger.set(a.o.Rules.schedule, Tick{
-		Due: s.Due.UTC(), Outcome: Started, Late: max(0, at.Sub(s.Due.Add(a.o.Rules.offset))).Truncate(time.Millisecond),
-		Result: job.Result, Took: job.runTime(),
-	}.markWaited(a.o.Rules))
+	a.ledger.Set(a.o.Rules.Schedule, record.Tick{
+		Due: s.Due.UTC(), Outcome: record.Started, Late: max(0, at.Sub(s.Due.Add(a.o.Rules.Offset))).Truncate(time.Millisecond),
+		Result: job.Result, Took: job.RunTime(),
+	}.MarkWaited(a.o.Rules))
 }
 
 // recordFailure records why a scheduled time has not started.
 func (a *account) recordFailure(due time.Time, why string) {
 	// Without the Job's name, repeated failures with one cause merge into one entry.
 	name := a.o.CronJob.Name
-	why = strings.ReplaceAll(why, JobName(name, due), name+"-…")
-	a.ledger.set(a.o.Rules.schedule, Tick{Due: due.UTC(), Outcome: FailedStart, Detail: why})
+	why = strings.ReplaceAll(why, spec.JobName(name, due), name+"-…")
+	a.ledger.Set(a.o.Rules.Schedule, record.Tick{Due: due.UTC(), Outcome: record.FailedStart, Detail: why})
 }
 
 // failed plans a retry. The backoff grows across scheduled times, but each of them is attempted at least once.
@@ -302,4 +305,15 @@ func (a *account) failed(due time.Time, why string, err error) {
 	a.m.failedDue, a.m.retryAt = due.UTC(), a.at.Add(backoff(a.o.Options.RetryBase, a.m.failures, bound))
 	a.m.failures++
 	a.wake(a.m.retryAt)
+}
+
+// isDerivable reports whether the ledger follows from the CronJob and its Jobs, and so needs no write.
+func isDerivable(l *record.Ledger, o Observed) bool {
+	if l.BuiltIn || l.Adopted != 0 || l.Results.Kept {
+		return false
+	}
+	return l.Origin.IsZero() && l.Floor.IsZero() && l.Suspended.IsZero() && !slices.ContainsFunc(l.Ticks, func(t record.Tick) bool {
+		return t.Outcome != record.Started || t.Due.After(o.CronJob.Status.LastSchedule) ||
+			!slices.ContainsFunc(o.Children, func(c spec.Child) bool { return !c.Repeat && c.Due.Equal(t.Due) })
+	})
 }

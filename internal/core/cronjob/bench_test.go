@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 )
 
 // BenchmarkFire measures one run with a full ledger, without requests: the decision that starts a Job, the one that sees it
@@ -37,9 +39,9 @@ func BenchmarkFire(b *testing.B) {
 				then := o
 				then.CronJob = ptr(*o.CronJob)
 				then.CronJob.Status, then.Memory = r.Status, a.Memory
-				then.CronJob.Annotations = map[string]string{LedgerAnnotation: r.Ledger}
+				then.CronJob.Annotations = map[string]string{spec.LedgerAnnotation: r.Ledger}
 				done := succeed(p).Start[0].Job
-				done.Result, done.Ended = Complete, o.Now.Add(time.Second)
+				done.Result, done.Ended = spec.Complete, o.Now.Add(time.Second)
 				then.Children = append(then.Children[:len(then.Children):len(then.Children)], *done)
 				then.Now = o.Now.Add(time.Second)
 				q := Decide(then)

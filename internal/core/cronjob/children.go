@@ -10,6 +10,10 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/drover-dev/drover/internal/core/cronjob/backfill"
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 )
 
 // prune plans to delete the oldest finished Jobs beyond the history limits.
@@ -19,13 +23,13 @@ import (
 func (d *decision) prune() {
 	var kept map[types.UID]retry // drops the Jobs that no longer need pruning
 	for _, class := range [...]struct {
-		result Result
+		result spec.Result
 		limit  *int32
-	}{{Complete, d.o.CronJob.Spec.SuccessfulLimit}, {Failed, d.o.CronJob.Spec.FailedLimit}} {
+	}{{spec.Complete, d.o.CronJob.Spec.SuccessfulLimit}, {spec.Failed, d.o.CronJob.Spec.FailedLimit}} {
 		if class.limit == nil {
 			continue
 		}
-		var jobs []*Child
+		var jobs []*spec.Child
 		for _, c := range d.sorted {
 			if c.Result == class.result && !c.Deleting && (!c.Terminated || !d.o.CronJob.Spec.KeepTerminated) {
 				jobs = append(jobs, c)
@@ -35,10 +39,10 @@ func (d *decision) prune() {
 		if surplus <= 0 {
 			continue
 		}
-		slices.SortFunc(jobs, func(a, b *Child) int {
+		slices.SortFunc(jobs, func(a, b *spec.Child) int {
 			return cmp.Or(compareStarts(a.Started, b.Started), cmp.Compare(a.Name, b.Name))
 		})
-		isNeeded := neededByBackfill(d.o.CronJob, d.o.Now)
+		isNeeded := backfill.Needs(d.o.CronJob, d.o.Now)
 		for _, c := range jobs[:surplus] {
 			if isNeeded(c) {
 				continue
@@ -50,7 +54,7 @@ func (d *decision) prune() {
 			if r, ok := d.m.pruneRetries[c.UID]; ok {
 				kept = put(kept, c.UID, r)
 				if wait := r.at.Sub(d.o.Now); wait > 0 && wait <= d.o.Options.RetryMax { // longer: the clock was set back
-					d.because("%s could not be deleted: retrying at %s", c.Name, formatTime(r.at))
+					d.because("%s could not be deleted: retrying at %s", c.Name, spec.FormatTime(r.at))
 					d.wake(r.at)
 					continue
 				}
@@ -64,8 +68,8 @@ func (d *decision) prune() {
 
 // isUnstored reports whether c is the only record of its start. Deleting it before the status is written would let a
 // restarted controller start the same time again.
-func (d *decision) isUnstored(c *Child) bool {
-	return c != nil && c.scheduledBy(d.o.CronJob.Name) && c.Due.After(d.m.storedUntil)
+func (d *decision) isUnstored(c *spec.Child) bool {
+	return c != nil && c.ScheduledBy(d.o.CronJob.Name) && c.Due.After(d.m.storedUntil)
 }
 
 // compareStarts orders start times; Jobs that never started come last.
@@ -91,66 +95,66 @@ func (d *decision) syncActive() {
 	}
 	for _, c := range d.sorted {
 		if d.isMissingFromLedger(c) {
-			d.recordUntil(earlier(d.now, c.Due.Add(-1)))
+			d.recordUntil(spec.Earlier(d.now, c.Due.Add(-1)))
 			d.recordStart(c)
 		}
-		listed := lists(d.status.Active, c.UID)
+		listed := spec.Lists(d.status.Active, c.UID)
 		switch {
 		case d.isUnrecordedStart(c):
 			d.recoverStart(c)
 		case !listed && d.isLateSighting(c):
-			if !c.finished() {
+			if !c.Finished() {
 				d.list(reference(d.o, c))
 			}
-			d.ledger.set(d.r.schedule, d.startOf(c))
-		case !listed && !c.finished():
+			d.ledger.Set(d.r.Schedule, d.startOf(c))
+		case !listed && !c.Finished():
 			d.handleUnlisted(c)
-		case listed && c.finished():
+		case listed && c.Finished():
 			d.unlist(c.UID)
 			if !d.isPruned(c.UID) {
 				d.emit(SawCompletedJob, c.Name, c.Result)
 			}
 		}
-		if c.Result == Complete && c.Ended.After(d.status.LastSuccess) {
+		if c.Result == spec.Complete && c.Ended.After(d.status.LastSuccess) {
 			d.m.pending.LastSuccess = c.Ended
 			d.status.LastSuccess = c.Ended
 		}
 		d.recordResult(c)
 	}
 	d.removeMissing()
-	if d.r.role == Shared {
+	if d.r.Role == spec.Shared {
 		d.inferResults()
 	}
 }
 
 // isUnrecordedStart reports whether the status lacks the start of c, because of a crash or a lost response.
-func (d *decision) isUnrecordedStart(c *Child) bool {
-	return c.scheduledBy(d.o.CronJob.Name) && c.Due.After(d.status.LastSchedule) && !d.ledger.started(c.Due)
+func (d *decision) isUnrecordedStart(c *spec.Child) bool {
+	return c.ScheduledBy(d.o.CronJob.Name) && c.Due.After(d.status.LastSchedule) && !d.ledger.Started(c.Due)
 }
 
 // isMissingFromLedger reports whether the status has the start of c and the ledger does not. A Volcano CronJob stores them in two
 // requests.
-func (d *decision) isMissingFromLedger(c *Child) bool {
-	return c.scheduledBy(d.o.CronJob.Name) && c.Due.After(d.ledger.Until) && !c.Due.After(d.status.LastSchedule) && !c.Due.After(d.now)
+func (d *decision) isMissingFromLedger(c *spec.Child) bool {
+	return c.ScheduledBy(d.o.CronJob.Name) && c.Due.After(d.ledger.Until) && !c.Due.After(d.status.LastSchedule) && !c.Due.After(d.now)
 }
 
 // isLateSighting reports whether c belongs to a run that was given up: its creation returned an error, and the next
 // scheduled time came before the cache showed it.
-func (d *decision) isLateSighting(c *Child) bool {
-	if !c.scheduledBy(d.o.CronJob.Name) || c.Due.After(d.ledger.Until) {
+func (d *decision) isLateSighting(c *spec.Child) bool {
+	if !c.ScheduledBy(d.o.CronJob.Name) || c.Due.After(d.ledger.Until) {
 		return false
 	}
-	t := d.ledger.find(c.Due)
-	return t != nil && t.Outcome != Started && t.Outcome != SkippedElsewhere
+	t := d.ledger.Find(c.Due)
+	return t != nil && t.Outcome != record.Started && t.Outcome != record.SkippedElsewhere
 }
 
 // recoverStart adds such a Job to the status.
 //
 // Differs: upstream reports an unexpected Job, and adds it when its second create fails with AlreadyExists.
-func (d *decision) recoverStart(c *Child) {
-	d.because("%s was started for %s and is not in the status yet", c.Name, formatTime(c.Due))
-	d.recordUntil(earlier(d.now, c.Due.Add(-1)))
-	if !c.finished() {
+func (d *decision) recoverStart(c *spec.Child) {
+	d.because("%s was started for %s and is not in the status yet", c.Name, spec.FormatTime(c.Due))
+	d.recordUntil(spec.Earlier(d.now, c.Due.Add(-1)))
+	if !c.Finished() {
 		d.list(reference(d.o, c))
 	}
 	d.m.pending.LastSchedule = c.Due
@@ -161,7 +165,7 @@ func (d *decision) recoverStart(c *Child) {
 // handleUnlisted handles an active Job that the status does not list.
 //
 // Differs: upstream also warns about Jobs from "kubectl create job --from".
-func (d *decision) handleUnlisted(c *Child) {
+func (d *decision) handleUnlisted(c *spec.Child) {
 	switch _, reported := d.m.reported[c.UID]; {
 	case c.Triggered:
 		d.list(reference(d.o, c))
@@ -196,7 +200,7 @@ func (d *decision) removeMissing() {
 		if slices.Contains(d.m.seen, ref.UID) && !d.o.CronJob.Deleting {
 			d.unlist(ref.UID)
 			d.emit(MissingJob, ref.Name)
-			d.ledger.recordGone(d.o.CronJob.Name, ref.Name)
+			d.ledger.RecordGone(d.o.CronJob.Name, ref.Name)
 			continue
 		}
 		if i := slices.IndexFunc(d.m.unseen, func(s sighting) bool { return s.uid == ref.UID }); i >= 0 {
@@ -213,25 +217,13 @@ func (d *decision) removeMissing() {
 }
 
 // recordResult records a Job's result in the ledger.
-func (d *decision) recordResult(c *Child) {
-	if !c.finished() || !c.scheduledBy(d.o.CronJob.Name) {
+func (d *decision) recordResult(c *spec.Child) {
+	if !c.Finished() || !c.ScheduledBy(d.o.CronJob.Name) {
 		return
 	}
-	if t := d.ledger.find(c.Due); t != nil && t.Outcome == Started && (t.Result == Running || t.Result == Gone || t.Inferred) {
-		t.Result, t.Took, t.Inferred = c.Result, c.runTime(), false
+	if t := d.ledger.Find(c.Due); t != nil && t.Outcome == record.Started && (t.Result == spec.Running || t.Result == spec.Gone || t.Inferred) {
+		t.Result, t.Took, t.Inferred = c.Result, c.RunTime(), false
 	}
-}
-
-// runTime returns how long the Job ran, in whole seconds, or 0 if that is unknown.
-func (c *Child) runTime() time.Duration {
-	start := c.Started
-	if start.IsZero() {
-		start = c.Created
-	}
-	if c.Ended.IsZero() || start.IsZero() {
-		return 0
-	}
-	return max(0, c.Ended.Sub(start)).Truncate(time.Second)
 }
 
 // with returns a copy of set that contains uid.
@@ -248,7 +240,7 @@ func put[V any](m map[types.UID]V, uid types.UID, v V) map[types.UID]V {
 }
 
 // reference returns the entry of status.active for a Job.
-func reference(o Observed, c *Child) corev1.ObjectReference {
+func reference(o Observed, c *spec.Child) corev1.ObjectReference {
 	return corev1.ObjectReference{
 		APIVersion: o.Options.Wording.JobAPIVersion, Kind: "Job", Namespace: o.CronJob.Namespace,
 		Name: c.Name, UID: c.UID, ResourceVersion: c.ResourceVersion,

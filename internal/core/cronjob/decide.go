@@ -4,6 +4,7 @@ package cronjob
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -11,6 +12,9 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/drover-dev/drover/internal/core/cronjob/graph"
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/core/schedule"
 )
 
@@ -21,7 +25,7 @@ type Plan struct {
 	// Replace lists Jobs to delete before the first start. If a deletion fails, nothing starts.
 	Replace []Deletion
 	// Start lists Jobs to create, in order. The first failure stops the rest.
-	Start []Start
+	Start []spec.Start
 	// Prune lists finished Jobs beyond the history limits. The controller may postpone these deletions.
 	Prune  []Deletion
 	Events []Event
@@ -32,9 +36,9 @@ type Plan struct {
 
 	Because []string // one line per choice
 
-	next   Memory // the next Memory, before Account applies the outcomes
-	ledger Ledger // likewise
-	lost   losses // in the ledger before this plan
+	next   Memory        // the next Memory, before Account applies the outcomes
+	ledger record.Ledger // likewise
+	lost   record.Losses // in the ledger before this plan
 }
 
 // Deletion is a Job to delete, with background propagation and a UID precondition.
@@ -43,21 +47,6 @@ type Deletion struct {
 	UID  types.UID
 
 	due, created time.Time // of the Job; zero: unknown
-}
-
-// Start is a Job to create.
-type Start struct {
-	Name string
-	// Due is the scheduled time, in the zone of the Job's annotation. It is zero for a manual start.
-	Due time.Time
-	// RespectConcurrency marks a Job started manually as one that concurrency policies count.
-	RespectConcurrency bool
-	// Backfill is the ID of the backfill that the Job belongs to, or 0.
-	Backfill int
-	// Date is given to the containers, unless it is nil. It makes a manual start a run of that scheduled time.
-	Date *RunDate
-	// Override is set only for a manual start.
-	Override *Override
 }
 
 // manyMissed is the number of missed times above which TooManyMissedTimes is emitted.
@@ -71,12 +60,12 @@ func Decide(o Observed) Plan {
 	d := begin(o)
 	d.reportAnnotations()
 	d.recordResults()
-	if d.r.role == Observer {
+	if d.r.Role == spec.Observer {
 		d.observe()
 		return d.result()
 	}
 	d.detectEdit()
-	if d.r.role == Sole {
+	if d.r.Role == spec.Sole {
 		d.prune()
 	}
 	d.syncActive()
@@ -92,39 +81,39 @@ func Decide(o Observed) Plan {
 // decision builds a Plan.
 type decision struct {
 	o Observed
-	r *Rules
+	r *spec.Rules
 	m Memory // for the next decision
 
-	now           time.Time // o.Now minus the spread offset, for comparison with scheduled times
-	status        Status    // including the unwritten changes
-	ledger        Ledger
+	now           time.Time   // o.Now minus the spread offset, for comparison with scheduled times
+	status        spec.Status // including the unwritten changes
+	ledger        record.Ledger
 	recordedUntil time.Time // ledger.Until as it was before this decision
 	justEdited    bool      // this decision is the first to see a schedule edit
 
 	sum    schedule.Run // see passed
 	summed bool
 
-	children map[types.UID]*Child
-	sorted   []*Child // by scheduled time, creation and name
+	children map[types.UID]*spec.Child
+	sorted   []*spec.Child // by scheduled time, creation and name
 	plan     Plan
 
-	graph         *graph // see pipeline
-	self          *Step
-	storedResults *Results // see isResultUnstored
+	graph         *graph.Graph // see pipeline
+	self          *graph.Step
+	storedResults *record.Results // see isResultUnstored
 }
 
 func begin(o Observed) *decision {
-	d := &decision{o: o, r: o.Rules, m: o.Memory, now: o.Now.Add(-o.Rules.offset)}
+	d := &decision{o: o, r: o.Rules, m: o.Memory, now: o.Now.Add(-o.Rules.Offset)}
 	d.m.rules = o.Rules
 	d.m.pending = o.Memory.pending.unstored(o.CronJob.Status)
-	if d.r.role == Observer {
+	if d.r.Role == spec.Observer {
 		d.m.pending = Changes{} // left over from before a release; the built-in controller finds the Job by its name
 	}
 	d.status = d.m.pending.Apply(o.CronJob.Status)
 	d.sortChildren()
 	d.readLedger()
-	d.m.storedUntil = later(d.m.storedUntil, o.CronJob.Status.LastSchedule)
-	d.plan.lost = d.ledger.losses(d.r)
+	d.m.storedUntil = spec.Later(d.m.storedUntil, o.CronJob.Status.LastSchedule)
+	d.plan.lost = d.ledger.Losses(d.r)
 	d.handOver()
 	d.recordedUntil = d.ledger.Until
 	return d
@@ -132,8 +121,8 @@ func begin(o Observed) *decision {
 
 // sortChildren sorts the Jobs, and omits retries and those that were deleted but are still cached.
 func (d *decision) sortChildren() {
-	d.children = make(map[types.UID]*Child, len(d.o.Children))
-	d.sorted = make([]*Child, 0, len(d.o.Children))
+	d.children = make(map[types.UID]*spec.Child, len(d.o.Children))
+	d.sorted = make([]*spec.Child, 0, len(d.o.Children))
 	var gone map[types.UID]struct{}
 	for i := range d.o.Children {
 		c := &d.o.Children[i]
@@ -151,7 +140,7 @@ func (d *decision) sortChildren() {
 		d.sorted = append(d.sorted, c)
 	}
 	d.m.deleted = gone
-	slices.SortFunc(d.sorted, func(a, b *Child) int {
+	slices.SortFunc(d.sorted, func(a, b *spec.Child) int {
 		return cmp.Or(a.Due.Compare(b.Due), a.Created.Compare(b.Created), cmp.Compare(a.Name, b.Name))
 	})
 }
@@ -172,7 +161,7 @@ func (d *decision) anchor() time.Time {
 // can move the anchor.
 func (d *decision) sinceLastStart() schedule.Run {
 	if !d.summed {
-		d.sum, d.summed = d.r.schedule.Between(d.anchor(), d.now), true
+		d.sum, d.summed = d.r.Schedule.Between(d.anchor(), d.now), true
 	}
 	return d.sum
 }
@@ -182,14 +171,11 @@ func (d *decision) because(format string, args ...any) {
 }
 
 func (d *decision) emit(t Topic, args ...any) {
-	if d.r.role == Shared && (t == SawCompletedJob || t == MissingJob || t == UnexpectedJob || t == UnknownTimeZone) {
+	if d.r.Role == spec.Shared && (t == SawCompletedJob || t == MissingJob || t == UnexpectedJob || t == UnknownTimeZone) {
 		return // the built-in controller emits these for suspended CronJobs too
 	}
 	d.plan.Events = d.o.Options.Wording.add(d.plan.Events, t, args...)
 }
-
-// formatTime formats a time for Plan.Because and errors.
-func formatTime(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
 // wake requests another decision no later than at.
 func (d *decision) wake(at time.Time) {
@@ -200,12 +186,12 @@ func (d *decision) wake(at time.Time) {
 
 // rulesChanged reports whether problems with the rules have yet to be reported.
 func (d *decision) rulesChanged() bool {
-	return d.o.Memory.rules == nil || !d.o.Memory.rules.hasSameProblems(d.r)
+	return d.o.Memory.rules == nil || !d.o.Memory.rules.HasSameProblems(d.r)
 }
 
 func (d *decision) reportAnnotations() {
 	if d.rulesChanged() && !d.o.CronJob.Deleting {
-		for _, err := range d.r.annotationErrs {
+		for _, err := range d.r.AnnotationErrs {
 			d.emit(BadAnnotation, err)
 		}
 	}
@@ -220,9 +206,9 @@ func (d *decision) mayStart() bool {
 	}
 	before := d.o.Memory.rules
 	changed := d.rulesChanged()
-	if r.zoneErr != nil {
+	if r.ZoneErr != nil {
 		if changed {
-			d.emit(UnknownTimeZone, *c.Spec.TimeZone, r.zoneErr)
+			d.emit(UnknownTimeZone, *c.Spec.TimeZone, r.ZoneErr)
 		}
 		d.because("the time zone is unknown")
 		return false
@@ -232,19 +218,19 @@ func (d *decision) mayStart() bool {
 		d.because("the CronJob is suspended")
 		return false
 	}
-	if r.unsupported && changed {
+	if r.Unsupported && changed {
 		d.emit(UnsupportedSchedule, c.Spec.Schedule)
 	}
-	if r.parseErr != nil {
-		if before != nil && before.key != r.key {
+	if r.ParseErr != nil {
+		if before != nil && before.Key != r.Key {
 			d.emit(UnparseableEdit, c.Spec.Schedule)
 		} else if changed {
-			d.emit(UnparseableSchedule, c.Spec.Schedule, r.parseErr)
+			d.emit(UnparseableSchedule, c.Spec.Schedule, r.ParseErr)
 		}
 		d.because("the schedule is invalid")
 		return false
 	}
-	if r.schedule.Next(d.anchor()).IsZero() {
+	if r.Schedule.Next(d.anchor()).IsZero() {
 		if changed {
 			d.emit(InvalidSchedule, c.Spec.Schedule, errNoDueTime)
 		}
@@ -252,13 +238,6 @@ func (d *decision) mayStart() bool {
 		return false
 	}
 	return true
-}
-
-// hasSameProblems reports whether two sets of rules have the same problems, which then need not be reported again.
-//
-// Differs: upstream reports them at every sync.
-func (r *Rules) hasSameProblems(other *Rules) bool {
-	return r.key == other.key && slices.EqualFunc(r.annotationErrs, other.annotationErrs, func(a, b error) bool { return a.Error() == b.Error() })
 }
 
 // wakeAtNext requests a decision at the next scheduled time.
@@ -269,14 +248,17 @@ func (d *decision) wakeAtNext() {
 	if run := d.sinceLastStart(); run.Count > 0 {
 		from = run.Last
 	}
-	next := d.r.schedule.Next(from)
+	next := d.r.Schedule.Next(from)
 	if next.IsZero() { // such as 29 February, around the year 2100
 		next = d.now.AddDate(1, 0, 0)
 	}
-	d.wake(next.Add(d.r.offset))
+	d.wake(next.Add(d.r.Offset))
 }
 
 func (d *decision) result() Plan {
 	d.plan.next, d.plan.ledger = d.m, d.ledger
 	return d.plan
 }
+
+// errNoDueTime is upstream's message for a schedule that never fires.
+var errNoDueTime = errors.New("time difference between two schedules is less than 1 second")

@@ -13,6 +13,8 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 )
 
 // visible is everything that a client can see of one decision.
@@ -28,7 +30,7 @@ type visible struct {
 // scenario is the input of a decision.
 type scenario struct {
 	cron     *batchv1.CronJob
-	children []Child
+	children []spec.Child
 	now      string
 	before   string // time of an earlier decision; "": none
 	awake    string // "": always
@@ -46,7 +48,7 @@ func (s scenario) decide(t *testing.T) visible {
 	if s.cron.CreationTimestamp.IsZero() {
 		s.cron.CreationTimestamp = metav1.NewTime(at(created))
 	}
-	o := Observed{CronJob: FromBatch(s.cron), Children: s.children, Now: at(s.now), Options: DefaultOptions()}
+	o := Observed{CronJob: spec.FromBatch(s.cron), Children: s.children, Now: at(s.now), Options: DefaultOptions()}
 	o.Rules = Read(o.CronJob, time.LoadLocation, time.UTC)
 	if s.awake != "" {
 		o.Awake = at(s.awake)
@@ -110,7 +112,7 @@ func succeed(p Plan) Outcomes {
 		out.Replace = append(out.Replace, nil)
 	}
 	for _, s := range p.Start {
-		out.Start = append(out.Start, StartOutcome{Job: &Child{
+		out.Start = append(out.Start, StartOutcome{Job: &spec.Child{
 			Name: s.Name, UID: types.UID("uid of " + s.Name), Controller: uid, Created: s.Due, Due: s.Due.UTC(),
 		}})
 	}
@@ -123,9 +125,9 @@ func succeed(p Plan) Outcomes {
 const uid = types.UID("3f2a9c1e-0000-4000-8000-000000000001")
 
 // job returns the Job of a scheduled time, with options.
-func job(due string, more ...func(*Child)) Child {
-	c := Child{
-		Name: JobName("cj", at(due)), UID: types.UID("uid of " + JobName("cj", at(due))), Controller: uid,
+func job(due string, more ...func(*spec.Child)) spec.Child {
+	c := spec.Child{
+		Name: spec.JobName("cj", at(due)), UID: types.UID("uid of " + spec.JobName("cj", at(due))), Controller: uid,
 		Created: at(due), Started: at(due), Due: at(due),
 	}
 	for _, m := range more {
@@ -134,17 +136,19 @@ func job(due string, more ...func(*Child)) Child {
 	return c
 }
 
-func ended(how Result, when string) func(*Child) {
-	return func(c *Child) { c.Result, c.Ended = how, at(when) }
+func ended(how spec.Result, when string) func(*spec.Child) {
+	return func(c *spec.Child) { c.Result, c.Ended = how, at(when) }
 }
 
 // manual marks a Job as created by "kubectl create job --from".
-func manual(name string) func(*Child) {
-	return func(c *Child) { c.Name, c.UID, c.Due, c.Manual = name, types.UID("uid of "+name), time.Time{}, true }
+func manual(name string) func(*spec.Child) {
+	return func(c *spec.Child) {
+		c.Name, c.UID, c.Due, c.Manual = name, types.UID("uid of "+name), time.Time{}, true
+	}
 }
 
 // listing lists a Job as active in the CronJob's status.
-func listing(jobs ...Child) option {
+func listing(jobs ...spec.Child) option {
 	return func(c *batchv1.CronJob) {
 		for _, j := range jobs {
 			c.Status.Active = append(c.Status.Active, corev1.ObjectReference{
@@ -165,7 +169,7 @@ func responding(change func(*Outcomes)) func(Plan) Outcomes {
 }
 
 // startFails fails a creation with an error and, for a name conflict, the existing Job.
-func startFails(err error, existing *Child) func(Plan) Outcomes {
+func startFails(err error, existing *spec.Child) func(Plan) Outcomes {
 	return responding(func(o *Outcomes) { o.Start = []StartOutcome{{Err: err, Job: existing}} })
 }
 
@@ -176,7 +180,7 @@ const hourly = "0 * * * ?"
 func TestDecisions(t *testing.T) {
 	due11 := job("2016-05-19 11:00:00")
 	due10 := job("2016-05-19 10:00:00")
-	old := job("2016-05-19 09:00:00", ended(Complete, "2016-05-19 09:05:00"))
+	old := job("2016-05-19 09:00:00", ended(spec.Complete, "2016-05-19 09:05:00"))
 	const (
 		saw      = "Normal SawCompletedJob: Saw completed job: "
 		made     = "Normal SuccessfulCreate: Created job "
@@ -242,7 +246,7 @@ func TestDecisions(t *testing.T) {
 		"previous done, is time": {
 			scenario{
 				cron: newCronJob(hourly, last("2016-05-19 10:00:00"), listing(due10)), now: "2016-05-19 11:00:01",
-				children: []Child{job("2016-05-19 10:00:00", ended(Complete, "2016-05-19 10:10:00"))},
+				children: []spec.Child{job("2016-05-19 10:00:00", ended(spec.Complete, "2016-05-19 10:10:00"))},
 			},
 			visible{
 				Start: []string{due11.Name}, Events: []string{saw + due10.Name + ", condition: Complete", made + due11.Name}, Wake: "59m59s",
@@ -250,11 +254,11 @@ func TestDecisions(t *testing.T) {
 			},
 		},
 		"still active, not time": {
-			scenario{cron: newCronJob(hourly, last("2016-05-19 10:00:00"), listing(due10)), children: []Child{due10}, now: "2016-05-19 10:30:00"},
+			scenario{cron: newCronJob(hourly, last("2016-05-19 10:00:00"), listing(due10)), children: []spec.Child{due10}, now: "2016-05-19 10:30:00"},
 			visible{Wake: "30m0s", Active: []string{due10.Name}, LastSchedule: "05-19 10:00:00"},
 		},
 		"still active, is time, Allow": {
-			scenario{cron: newCronJob(hourly, last("2016-05-19 10:00:00"), listing(due10)), children: []Child{due10}, now: "2016-05-19 11:00:01"},
+			scenario{cron: newCronJob(hourly, last("2016-05-19 10:00:00"), listing(due10)), children: []spec.Child{due10}, now: "2016-05-19 11:00:01"},
 			visible{
 				Start: []string{due11.Name}, Events: []string{made + due11.Name}, Wake: "59m59s",
 				Active: []string{due10.Name, due11.Name}, LastSchedule: "05-19 11:00:00", Write: AtOnce,
@@ -263,14 +267,14 @@ func TestDecisions(t *testing.T) {
 		"still active, is time, Forbid": {
 			scenario{
 				cron:     newCronJob(hourly, policy(batchv1.ForbidConcurrent), last("2016-05-19 10:00:00"), listing(due10)),
-				children: []Child{due10}, now: "2016-05-19 11:00:01",
+				children: []spec.Child{due10}, now: "2016-05-19 11:00:01",
 			},
 			visible{Events: []string{isActive}, Wake: "59m59s", Active: []string{due10.Name}, LastSchedule: "05-19 10:00:00", Write: Eventually},
 		},
 		"still active, is time, Replace": {
 			scenario{
 				cron:     newCronJob(hourly, policy(batchv1.ReplaceConcurrent), last("2016-05-19 10:00:00"), listing(due10)),
-				children: []Child{due10}, now: "2016-05-19 11:00:01",
+				children: []spec.Child{due10}, now: "2016-05-19 11:00:01",
 			},
 			visible{
 				Replace: []string{due10.Name}, Start: []string{due11.Name}, Events: []string{removed + due10.Name, made + due11.Name},
@@ -280,7 +284,7 @@ func TestDecisions(t *testing.T) {
 		"still active, Replace, the delete fails: nothing is started": {
 			scenario{
 				cron:     newCronJob(hourly, policy(batchv1.ReplaceConcurrent), last("2016-05-19 10:00:00"), listing(due10)),
-				children: []Child{due10}, now: "2016-05-19 11:00:01",
+				children: []spec.Child{due10}, now: "2016-05-19 11:00:01",
 				results: responding(func(o *Outcomes) { o.Replace, o.Start = []error{errRefused}, nil }),
 			},
 			visible{
@@ -291,7 +295,7 @@ func TestDecisions(t *testing.T) {
 		"still active, Replace, the Job is gone already": {
 			scenario{
 				cron:     newCronJob(hourly, policy(batchv1.ReplaceConcurrent), last("2016-05-19 10:00:00"), listing(due10)),
-				children: []Child{due10}, now: "2016-05-19 11:00:01",
+				children: []spec.Child{due10}, now: "2016-05-19 11:00:01",
 				results: responding(func(o *Outcomes) { o.Replace = []error{apierrors.NewNotFound(resource, due10.Name)} }),
 			},
 			visible{
@@ -301,7 +305,7 @@ func TestDecisions(t *testing.T) {
 		},
 		"this run is done, and the clock went back": {
 			scenario{
-				cron: newCronJob(hourly, last("2016-05-19 11:00:00"), listing(due11)), children: []Child{due11},
+				cron: newCronJob(hourly, last("2016-05-19 11:00:00"), listing(due11)), children: []spec.Child{due11},
 				before: "2016-05-19 11:00:01", now: "2016-05-19 10:59:58",
 			},
 			visible{Wake: "1h0m2s", Active: []string{due11.Name}, LastSchedule: "05-19 11:00:00"},
@@ -315,7 +319,7 @@ func TestDecisions(t *testing.T) {
 		"suspended, and a Job has finished": {
 			scenario{
 				cron: newCronJob(hourly, suspended(true), last("2016-05-19 10:00:00"), listing(due10)), now: "2016-05-19 11:00:01",
-				children: []Child{job("2016-05-19 10:00:00", ended(Failed, "2016-05-19 10:10:00"))},
+				children: []spec.Child{job("2016-05-19 10:00:00", ended(spec.Failed, "2016-05-19 10:10:00"))},
 			},
 			visible{Events: []string{saw + due10.Name + ", condition: Failed"}, LastSchedule: "05-19 10:00:00", Write: AtOnce},
 		},
@@ -324,7 +328,7 @@ func TestDecisions(t *testing.T) {
 				cron: newCronJob(hourly, last("2016-05-19 10:00:00"), listing(due10), func(c *batchv1.CronJob) {
 					c.DeletionTimestamp = &metav1.Time{Time: at(created)}
 				}),
-				now: "2016-05-19 11:00:01", children: []Child{job("2016-05-19 10:00:00", ended(Complete, "2016-05-19 10:10:00"))},
+				now: "2016-05-19 11:00:01", children: []spec.Child{job("2016-05-19 10:00:00", ended(spec.Complete, "2016-05-19 10:10:00"))},
 			},
 			visible{
 				Events: []string{saw + due10.Name + ", condition: Complete"}, LastSchedule: "05-19 10:00:00", LastSuccess: "05-19 10:10:00", Write: AtOnce,
@@ -451,14 +455,14 @@ func TestDecisions(t *testing.T) {
 		"the name is taken by its own finished Job": {
 			scenario{
 				cron: newCronJob(hourly), now: "2016-05-19 11:00:01",
-				results: startFails(apierrors.NewAlreadyExists(resource, due11.Name), ptr(job("2016-05-19 11:00:00", ended(Complete, "2016-05-19 11:00:00")))),
+				results: startFails(apierrors.NewAlreadyExists(resource, due11.Name), ptr(job("2016-05-19 11:00:00", ended(spec.Complete, "2016-05-19 11:00:00")))),
 			},
 			visible{Start: []string{due11.Name}, Wake: "59m59s", LastSchedule: "05-19 11:00:00", Write: AtOnce},
 		},
 		"the name is taken by another owner's Job": {
 			scenario{
 				cron: newCronJob(hourly), now: "2016-05-19 11:00:01",
-				results: startFails(apierrors.NewAlreadyExists(resource, due11.Name), &Child{Name: due11.Name, UID: "x", Controller: "y"}),
+				results: startFails(apierrors.NewAlreadyExists(resource, due11.Name), &spec.Child{Name: due11.Name, UID: "x", Controller: "y"}),
 			},
 			visible{
 				Start: []string{due11.Name}, Events: []string{`Warning FailedCreate: Error creating job: jobs.batch "` + due11.Name + `" already exists`},
@@ -479,7 +483,7 @@ func TestDecisions(t *testing.T) {
 		},
 		"the quota is full of old Jobs, which are deleted": {
 			scenario{
-				cron: newCronJob(hourly, history(0, 0), last("2016-05-19 10:00:00")), now: "2016-05-19 11:00:01", children: []Child{old},
+				cron: newCronJob(hourly, history(0, 0), last("2016-05-19 10:00:00")), now: "2016-05-19 11:00:01", children: []spec.Child{old},
 				results: startFails(apierrors.NewForbidden(resource, due11.Name, errors.New("exceeded quota")), nil),
 			},
 			visible{
@@ -520,34 +524,34 @@ func TestDecisions(t *testing.T) {
 			visible{Check: []string{due10.Name}, Wake: "5s", Active: []string{due10.Name}, LastSchedule: "05-19 10:00:00"},
 		},
 		"a Job was started before a crash": {
-			scenario{cron: newCronJob(hourly), children: []Child{due11}, now: "2016-05-19 11:10:00", awake: "2016-05-19 11:10:00"},
+			scenario{cron: newCronJob(hourly), children: []spec.Child{due11}, now: "2016-05-19 11:10:00", awake: "2016-05-19 11:10:00"},
 			visible{Wake: "50m0s", Active: []string{due11.Name}, LastSchedule: "05-19 11:00:00", Write: AtOnce},
 		},
 		"a Job was started before a crash, and has finished": {
 			scenario{
 				cron: newCronJob(hourly), now: "2016-05-19 11:10:00", awake: "2016-05-19 11:10:00",
-				children: []Child{job("2016-05-19 11:00:00", ended(Complete, "2016-05-19 11:01:00"))},
+				children: []spec.Child{job("2016-05-19 11:00:00", ended(spec.Complete, "2016-05-19 11:01:00"))},
 			},
 			visible{Wake: "50m0s", LastSchedule: "05-19 11:00:00", LastSuccess: "05-19 11:01:00", Write: AtOnce},
 		},
 		"a Job of the past that the status does not list": {
-			scenario{cron: newCronJob(hourly, last("2016-05-19 11:00:00")), children: []Child{due10}, now: "2016-05-19 11:10:00"},
+			scenario{cron: newCronJob(hourly, last("2016-05-19 11:00:00")), children: []spec.Child{due10}, now: "2016-05-19 11:10:00"},
 			visible{Events: []string{strange + due10.Name}, Wake: "50m0s", LastSchedule: "05-19 11:00:00"},
 		},
 		"an unexpected Job is reported once": {
 			scenario{
-				cron: newCronJob(hourly, last("2016-05-19 11:00:00")), children: []Child{due10},
+				cron: newCronJob(hourly, last("2016-05-19 11:00:00")), children: []spec.Child{due10},
 				before: "2016-05-19 11:10:00", now: "2016-05-19 11:20:00",
 			},
 			visible{Wake: "40m0s", LastSchedule: "05-19 11:00:00"},
 		},
 		"a manual Job is not unexpected": {
-			scenario{cron: newCronJob(hourly), children: []Child{job(created, manual("m1"))}, now: "2016-05-19 10:10:00"},
+			scenario{cron: newCronJob(hourly), children: []spec.Child{job(created, manual("m1"))}, now: "2016-05-19 10:10:00"},
 			visible{Wake: "50m0s"},
 		},
 		"a manual Job does not count for Forbid": {
 			scenario{
-				cron: newCronJob(hourly, policy(batchv1.ForbidConcurrent)), children: []Child{job(created, manual("m1"))},
+				cron: newCronJob(hourly, policy(batchv1.ForbidConcurrent)), children: []spec.Child{job(created, manual("m1"))},
 				before: "2016-05-19 10:10:00", now: "2016-05-19 11:00:01",
 			},
 			visible{
@@ -558,14 +562,14 @@ func TestDecisions(t *testing.T) {
 		"a Job triggered under the policy counts": {
 			scenario{
 				cron:     newCronJob(hourly, policy(batchv1.ForbidConcurrent)),
-				children: []Child{job(created, manual("m1"), func(c *Child) { c.Triggered = true })}, now: "2016-05-19 11:00:01",
+				children: []spec.Child{job(created, manual("m1"), func(c *spec.Child) { c.Triggered = true })}, now: "2016-05-19 11:00:01",
 			},
 			visible{Events: []string{isActive}, Wake: "59m59s", Active: []string{"m1"}, Write: AtOnce},
 		},
 		"a manual Job sets lastSuccessfulTime": {
 			scenario{
 				cron: newCronJob(hourly), now: "2016-05-19 10:10:00",
-				children: []Child{job(created, manual("m1"), ended(Complete, "2016-05-19 10:05:00"))},
+				children: []spec.Child{job(created, manual("m1"), ended(spec.Complete, "2016-05-19 10:05:00"))},
 			},
 			visible{Wake: "50m0s", LastSuccess: "05-19 10:05:00", Write: AtOnce},
 		},
@@ -574,10 +578,10 @@ func TestDecisions(t *testing.T) {
 		"one successful Job too many": {
 			scenario{
 				cron: newCronJob(hourly, last("2016-05-19 13:00:00"), history(1, 1)), now: "2016-05-19 13:30:00",
-				children: []Child{
-					job("2016-05-19 13:00:00", ended(Complete, "2016-05-19 13:01:00")),
-					job("2016-05-19 12:00:00", ended(Complete, "2016-05-19 12:01:00")),
-					job("2016-05-19 11:00:00", ended(Failed, "2016-05-19 11:01:00")),
+				children: []spec.Child{
+					job("2016-05-19 13:00:00", ended(spec.Complete, "2016-05-19 13:01:00")),
+					job("2016-05-19 12:00:00", ended(spec.Complete, "2016-05-19 12:01:00")),
+					job("2016-05-19 11:00:00", ended(spec.Failed, "2016-05-19 11:01:00")),
 				},
 			},
 			visible{
@@ -588,10 +592,10 @@ func TestDecisions(t *testing.T) {
 		"failed Jobs that never started are the last to go": {
 			scenario{
 				cron: newCronJob(hourly, last("2016-05-19 13:00:00"), history(1, 1)), now: "2016-05-19 13:30:00",
-				children: []Child{
-					job("2016-05-19 11:00:00", ended(Failed, "2016-05-19 11:01:00"), func(c *Child) { c.Started = time.Time{} }),
-					job("2016-05-19 12:00:00", ended(Failed, "2016-05-19 12:01:00")),
-					job("2016-05-19 13:00:00", ended(Failed, "2016-05-19 13:01:00")),
+				children: []spec.Child{
+					job("2016-05-19 11:00:00", ended(spec.Failed, "2016-05-19 11:01:00"), func(c *spec.Child) { c.Started = time.Time{} }),
+					job("2016-05-19 12:00:00", ended(spec.Failed, "2016-05-19 12:01:00")),
+					job("2016-05-19 13:00:00", ended(spec.Failed, "2016-05-19 13:01:00")),
 				},
 			},
 			visible{
@@ -606,8 +610,8 @@ func TestDecisions(t *testing.T) {
 					c.Spec.SuccessfulJobsHistoryLimit, c.Spec.FailedJobsHistoryLimit = nil, nil
 				}),
 				now: "2016-05-19 12:30:00",
-				children: []Child{
-					job("2016-05-19 11:00:00", ended(Failed, "2016-05-19 11:01:00")), job("2016-05-19 12:00:00", ended(Failed, "2016-05-19 12:01:00")),
+				children: []spec.Child{
+					job("2016-05-19 11:00:00", ended(spec.Failed, "2016-05-19 11:01:00")), job("2016-05-19 12:00:00", ended(spec.Failed, "2016-05-19 12:01:00")),
 				},
 			},
 			visible{LastSchedule: "05-19 12:00:00", Wake: "30m0s"},
@@ -615,7 +619,7 @@ func TestDecisions(t *testing.T) {
 		"a limit of none: lastSuccessfulTime is set all the same": {
 			scenario{
 				cron: newCronJob(hourly, last("2016-05-19 11:00:00"), history(0, 0), listing(due11)), now: "2016-05-19 11:30:00",
-				children: []Child{job("2016-05-19 11:00:00", ended(Complete, "2016-05-19 11:01:00"))},
+				children: []spec.Child{job("2016-05-19 11:00:00", ended(spec.Complete, "2016-05-19 11:01:00"))},
 			},
 			visible{
 				Prune: []string{due11.Name}, Events: []string{removed + due11.Name}, LastSchedule: "05-19 11:00:00", LastSuccess: "05-19 11:01:00",
@@ -624,7 +628,7 @@ func TestDecisions(t *testing.T) {
 		},
 		"a failed prune does not block the rest": {
 			scenario{
-				cron: newCronJob(hourly, history(0, 0), last("2016-05-19 10:00:00")), now: "2016-05-19 11:00:01", children: []Child{old},
+				cron: newCronJob(hourly, history(0, 0), last("2016-05-19 10:00:00")), now: "2016-05-19 11:00:01", children: []spec.Child{old},
 				results: responding(func(o *Outcomes) { o.Prune = []error{errRefused} }),
 			},
 			visible{
@@ -636,14 +640,14 @@ func TestDecisions(t *testing.T) {
 		"an old Job could not be deleted just now: it waits for another try": {
 			scenario{
 				cron: newCronJob(hourly, history(0, 0), last("2016-05-19 10:00:00"), suspended(true)), now: "2016-05-19 10:30:00",
-				children: []Child{old}, before: "2016-05-19 10:30:00", resultsBefore: responding(func(o *Outcomes) { o.Prune = []error{errRefused} }),
+				children: []spec.Child{old}, before: "2016-05-19 10:30:00", resultsBefore: responding(func(o *Outcomes) { o.Prune = []error{errRefused} }),
 			},
 			visible{Wake: "500ms", LastSchedule: "05-19 10:00:00", LastSuccess: "05-19 09:05:00", Write: AtOnce},
 		},
 		"an old Job could not be deleted, and the clock was set back since": {
 			scenario{
 				cron: newCronJob(hourly, history(0, 0), last("2016-05-19 10:00:00"), suspended(true)), now: "2016-05-19 10:20:00",
-				children: []Child{old}, before: "2016-05-19 10:30:00", resultsBefore: responding(func(o *Outcomes) { o.Prune = []error{errRefused} }),
+				children: []spec.Child{old}, before: "2016-05-19 10:30:00", resultsBefore: responding(func(o *Outcomes) { o.Prune = []error{errRefused} }),
 			},
 			visible{
 				Prune: []string{old.Name}, Events: []string{removed + old.Name},
@@ -652,7 +656,7 @@ func TestDecisions(t *testing.T) {
 		},
 		"an old Job is gone already": {
 			scenario{
-				cron: newCronJob(hourly, history(0, 0), last("2016-05-19 10:00:00")), now: "2016-05-19 10:30:00", children: []Child{old},
+				cron: newCronJob(hourly, history(0, 0), last("2016-05-19 10:00:00")), now: "2016-05-19 10:30:00", children: []spec.Child{old},
 				results: responding(func(o *Outcomes) { o.Prune = []error{apierrors.NewNotFound(resource, old.Name)} }),
 			},
 			visible{Prune: []string{old.Name}, Wake: "30m0s", LastSchedule: "05-19 10:00:00", LastSuccess: "05-19 09:05:00", Write: AtOnce},
@@ -660,14 +664,14 @@ func TestDecisions(t *testing.T) {
 		"an old Job is being deleted already": {
 			scenario{
 				cron: newCronJob(hourly, history(0, 0), last("2016-05-19 10:00:00")), now: "2016-05-19 10:30:00",
-				children: []Child{job("2016-05-19 09:00:00", ended(Failed, "2016-05-19 09:05:00"), func(c *Child) { c.Deleting = true })},
+				children: []spec.Child{job("2016-05-19 09:00:00", ended(spec.Failed, "2016-05-19 09:05:00"), func(c *spec.Child) { c.Deleting = true })},
 			},
 			visible{Wake: "30m0s", LastSchedule: "05-19 10:00:00"},
 		},
 		"an unrecorded Job is not pruned": {
 			scenario{
 				cron: newCronJob(hourly, history(0, 0)), now: "2016-05-19 11:10:00",
-				children: []Child{job("2016-05-19 11:00:00", ended(Complete, "2016-05-19 11:01:00"))},
+				children: []spec.Child{job("2016-05-19 11:00:00", ended(spec.Complete, "2016-05-19 11:01:00"))},
 			},
 			visible{Wake: "50m0s", LastSchedule: "05-19 11:00:00", LastSuccess: "05-19 11:01:00", Write: AtOnce},
 		},
@@ -692,14 +696,14 @@ func TestOrphanedJobIsReportedMissing(t *testing.T) {
 	due10 := job("2016-05-19 10:00:00")
 	cron := newCronJob(hourly, last("2016-05-19 10:00:00"), listing(due10))
 	cron.CreationTimestamp = metav1.NewTime(at(created))
-	o := Observed{CronJob: FromBatch(cron), Children: []Child{due10}, Now: at("2016-05-19 10:10:00"), Options: DefaultOptions()}
+	o := Observed{CronJob: spec.FromBatch(cron), Children: []spec.Child{due10}, Now: at("2016-05-19 10:10:00"), Options: DefaultOptions()}
 	o.Rules = Read(o.CronJob, time.LoadLocation, time.UTC)
 	p := Decide(o)
 	o.Memory = Account(o, p, succeed(p)).Memory
 
 	// The CronJob is deleted with orphan propagation: its Jobs lose their owner reference and continue.
 	cron.DeletionTimestamp = new(metav1.NewTime(at("2016-05-19 10:20:00")))
-	o.CronJob, o.Children, o.Now = FromBatch(cron), nil, at("2016-05-19 10:20:00")
+	o.CronJob, o.Children, o.Now = spec.FromBatch(cron), nil, at("2016-05-19 10:20:00")
 	p = Decide(o)
 	if len(p.Events) > 0 {
 		t.Errorf("it tells %v", p.Events)

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Package cronjob decides what a batch/v1 or Volcano CronJob needs next. It is pure: it has no client, clock, logger or
-// metric. batch.go and volcano.go convert the API objects. Start reading at Decide.
+// metric. Start reading at Decide. Imports run one way:
+//
+//	spec <- record <- backfill <- graph <- cronjob, view
 //
 // For each CronJob, a controller keeps the newest version, its Rules and a Memory. A sync is:
 //
@@ -13,8 +15,7 @@
 // a conflict nor a stale cache undoes a decision. In that interval a Job is the only record of its start: it is never deleted, and
 // is added to the status when found.
 //
-// The run history is a Ledger; stored.go decides where it is kept. Backfills start at backfill_resource.go. Dependencies
-// and skipped dates start at gate.go, and their read model at pipelines.go.
+// Backfills start at backfill_admit.go. Dependencies and skipped dates start at gate.go.
 //
 // The controller must:
 //
@@ -25,6 +26,6 @@
 //     call may start a time that lies before the edit, as upstream does;
 //   - reset Observed.Awake at startup, after system sleep, and when the clock is set forward.
 //
-// Role selects the behavior next to the built-in controller. The reference is the Kubernetes v1.37 CronJob controller, as
+// spec.Role selects the behavior next to the built-in controller. The reference is the Kubernetes v1.37 CronJob controller, as
 // its API shows it. Deliberate differences are marked "Differs:".
 package cronjob

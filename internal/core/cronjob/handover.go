@@ -7,45 +7,10 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 )
-
-// Role is how Drover divides the work on a CronJob with the built-in controller.
-type Role int
-
-// The roles.
-const (
-	// Sole means that no other controller runs.
-	Sole Role = iota
-	// Shared means that Drover starts the Jobs of an adopted CronJob. The built-in controller sees it as suspended, but
-	// still prunes its Jobs and removes finished ones from the status.
-	Shared
-	// Observer means that the built-in controller does everything, and Drover only records the runs.
-	Observer
-)
-
-// StoredRole returns the role that the CronJob and its CronJobHistory indicate, for clients that do not know the controller's
-// flags.
-func StoredRole(c *CronJob) Role {
-	if c.Adopted {
-		return Shared
-	}
-	if l, err := DecodeLedger(c.StoredLedger(), c.UID); err == nil && (l.BuiltIn || l.Adopted != 0) {
-		return Observer // after a release, the annotation still holds the confirmed adoption
-	}
-	return Sole
-}
-
-// AdoptionConfirmed reports whether a Drover controller has seen this generation of an adopted CronJob.
-func AdoptionConfirmed(c *CronJob) bool {
-	l, err := DecodeLedger(c.Annotations[LedgerAnnotation], c.UID)
-	return err == nil && c.Adopted && l.Adopted != 0 && l.Adopted == c.Generation
-}
-
-// LastScheduledByDrover reports whether the CronJob's ledger was last written while Drover scheduled it.
-func LastScheduledByDrover(c *CronJob) bool {
-	l, err := DecodeLedger(c.StoredLedger(), c.UID)
-	return err == nil && !l.BuiltIn
-}
 
 // ErrStartCondition means that a CronJob cannot be released, because its runs would no longer wait or be skipped.
 var ErrStartCondition = errors.New("it has the start condition")
@@ -56,7 +21,7 @@ func CheckRelease(o Observed) error {
 	if key := o.CronJob.StartCondition(); key != "" {
 		return fmt.Errorf("%w %s, which the built-in controller would ignore", ErrStartCondition, key)
 	}
-	if o.CronJob.Spec.Suspend || o.Rules.schedule == nil {
+	if o.CronJob.Spec.Suspend || o.Rules.Schedule == nil {
 		return nil
 	}
 	o.Memory, o.Awake = Memory{}, o.Now
@@ -64,16 +29,16 @@ func CheckRelease(o Observed) error {
 	d.syncActive()
 	d.updateLedger()
 	owed := d.candidates()
-	if spread := d.r.schedule.Between(later(d.anchor(), d.sinceLastStart().Last), o.Now); spread.Count > 0 {
+	if spread := d.r.Schedule.Between(spec.Later(d.anchor(), d.sinceLastStart().Last), o.Now); spread.Count > 0 {
 		owed = append(owed, spread.First, spread.Last)
 	}
 	var next time.Time
 	d.asObserver(func() { next = d.builtInCandidate() })
 	if i := slices.IndexFunc(owed, func(due time.Time) bool { return !due.Equal(next) }); i >= 0 {
-		return fmt.Errorf("the run scheduled for %s is still waiting, and the built-in controller would drop it", formatTime(owed[i]))
+		return fmt.Errorf("the run scheduled for %s is still waiting, and the built-in controller would drop it", spec.FormatTime(owed[i]))
 	}
 	if len(owed) == 0 && !next.IsZero() {
-		return fmt.Errorf("the built-in controller would start the run of %s, which the CronJob's annotations exclude", formatTime(next))
+		return fmt.Errorf("the built-in controller would start the run of %s, which the CronJob's annotations exclude", spec.FormatTime(next))
 	}
 	return nil
 }
@@ -81,10 +46,10 @@ func CheckRelease(o Observed) error {
 // handOver adapts the ledger when the scheduling controller has changed since it was written.
 func (d *decision) handOver() {
 	c, l := d.o.CronJob, &d.ledger
-	observing := d.r.role == Observer
+	observing := d.r.Role == spec.Observer
 	switch {
 	case observing && !l.BuiltIn:
-		d.rekey(d.r.annotatedKey)
+		d.rekey(d.r.AnnotatedKey)
 	case !observing && l.BuiltIn:
 		d.takeOver()
 	}
@@ -99,7 +64,7 @@ func (d *decision) handOver() {
 // takeOver continues from the built-in controller's last run.
 func (d *decision) takeOver() {
 	c, l := d.o.CronJob, &d.ledger
-	builtInKey := d.r.forBuiltIn(c).key
+	builtInKey := d.r.ForBuiltIn(c).Key
 	if l.Key == builtInKey {
 		d.asObserver(d.recordStarts)
 	}
@@ -110,32 +75,32 @@ func (d *decision) takeOver() {
 	// The built-in controller's last status write may have lost a conflict against the handover. It does not repeat
 	// that write for a suspended CronJob, so Forbid would overlook the Job.
 	for _, job := range d.sorted {
-		if job.scheduledBy(c.Name) && job.Due.After(d.status.LastSchedule) && !job.finished() && !lists(d.status.Active, job.UID) {
+		if job.ScheduledBy(c.Name) && job.Due.After(d.status.LastSchedule) && !job.Finished() && !spec.Lists(d.status.Active, job.UID) {
 			d.list(reference(d.o, job))
 		}
 	}
-	if last := l.lastStart(); last.After(d.status.LastSchedule) {
+	if last := l.LastStart(); last.After(d.status.LastSchedule) {
 		d.m.pending.LastSchedule, d.status.LastSchedule = last, last
 	}
 	// A queue starts only what is in the ledger, which may have begun after the run that is still owed.
-	if s := d.r.schedule; s != nil && d.r.queues() && !d.r.futureOnly {
-		if due := s.Between(d.anchor(), d.now).Last; !due.IsZero() && !due.After(l.Until) && l.find(due) == nil {
-			l.set(s, Tick{Due: due, Outcome: Waiting})
+	if s := d.r.Schedule; s != nil && d.r.Queues() && !d.r.FutureOnly {
+		if due := s.Between(d.anchor(), d.now).Last; !due.IsZero() && !due.After(l.Until) && l.Find(due) == nil {
+			l.Set(s, record.Tick{Due: due, Outcome: record.Waiting})
 		}
 	}
 }
 
 // rekey continues a ledger that was kept under key with the current rules.
 func (d *decision) rekey(key string) {
-	if l := &d.ledger; l.Key == key && key != d.r.key {
-		l.Key, l.Edge = d.r.key, true
+	if l := &d.ledger; l.Key == key && key != d.r.Key {
+		l.Key, l.Edge = d.r.Key, true
 	}
 }
 
 // asObserver calls f under the built-in controller's rules.
 func (d *decision) asObserver(f func()) {
 	rules, now := d.r, d.now
-	d.r, d.now, d.summed = rules.forBuiltIn(d.o.CronJob), d.o.Now, false
+	d.r, d.now, d.summed = rules.ForBuiltIn(d.o.CronJob), d.o.Now, false
 	f()
 	d.r, d.now, d.summed = rules, now, false
 }

@@ -6,23 +6,25 @@ import (
 	"slices"
 	"time"
 
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/core/schedule"
 )
 
 // readLedger takes the ledger from memory, merges in a stored one that it has not seen, or else starts a new one.
 func (d *decision) readLedger() {
 	c := d.o.CronJob
-	stored := c.StoredLedger()
-	ledger, err := DecodeLedger(d.m.ledger, c.UID)
+	stored := record.Stored(c)
+	ledger, err := record.DecodeLedger(d.m.ledger, c.UID)
 	if stored != "" && stored != d.m.stored && stored != d.m.ledger {
 		// Written by another process, or restored by a user.
-		if other, otherErr := DecodeLedger(stored, c.UID); otherErr == nil && d.isPlausible(&other) {
-			other.Until = later(other.Until, earliestAnchor(c))
+		if other, otherErr := record.DecodeLedger(stored, c.UID); otherErr == nil && d.isPlausible(&other) {
+			other.Until = spec.Later(other.Until, earliestAnchor(c))
 			if err == nil {
-				ledger.merge(other)
+				ledger.Merge(other)
 			} else {
 				ledger, err = other, nil
-				d.m.storedUntil = other.lastStart()
+				d.m.storedUntil = other.LastStart()
 			}
 		}
 	}
@@ -32,8 +34,8 @@ func (d *decision) readLedger() {
 		d.ledger = ledger
 		return
 	}
-	d.ledger = Ledger{Until: d.anchor(), Key: d.r.key}
-	if d.r.futureOnly {
+	d.ledger = record.Ledger{Until: d.anchor(), Key: d.r.Key}
+	if d.r.FutureOnly {
 		d.ledger.Generation = c.Generation
 		if c.Generation > 1 {
 			d.ledger.Floor = d.o.Now // it may have been edited while no controller ran
@@ -42,12 +44,12 @@ func (d *decision) readLedger() {
 			}
 		}
 	}
-	if d.r.role == Observer && c.Generation > 1 {
+	if d.r.Role == spec.Observer && c.Generation > 1 {
 		d.restartLedger() // the schedule may have been a different one until now
 	}
 	for _, child := range d.sorted { // seed it from existing Jobs, so that adoption keeps their history
-		if child.scheduledBy(c.Name) && !child.Due.After(d.ledger.Until) {
-			d.ledger.set(d.r.schedule, d.startOf(child))
+		if child.ScheduledBy(c.Name) && !child.Due.After(d.ledger.Until) {
+			d.ledger.Set(d.r.Schedule, d.startOf(child))
 		}
 	}
 }
@@ -57,21 +59,21 @@ const maxLedgerLead = 366 * 24 * time.Hour
 
 // isPlausible reports whether a controller could have written a stored ledger. Users can edit it, and the cost of a decision grows
 // with the time that its queued entries span.
-func (d *decision) isPlausible(l *Ledger) bool {
+func (d *decision) isPlausible(l *record.Ledger) bool {
 	c := d.o.CronJob
-	if l.Until.After(d.o.Now.Add(maxLedgerLead)) || len(l.Ticks) > 0 && l.Ticks[len(l.Ticks)-1].Through.After(later(l.Until, d.o.Now)) {
+	if l.Until.After(d.o.Now.Add(maxLedgerLead)) || len(l.Ticks) > 0 && l.Ticks[len(l.Ticks)-1].Through.After(spec.Later(l.Until, d.o.Now)) {
 		return false
 	}
 	for i := range l.Ticks {
 		t := &l.Ticks[i]
-		if queued := t.Outcome == Waiting || t.Outcome == FailedStart && t.Due.After(c.Status.LastSchedule); !queued || t.Count == 1 {
+		if queued := t.Outcome == record.Waiting || t.Outcome == record.FailedStart && t.Due.After(c.Status.LastSchedule); !queued || t.Count == 1 {
 			continue
 		}
 		if t.Due.Before(earliestAnchor(c)) {
 			return false
 		}
 		// The entry may have been counted under another DST rule or local time zone, which shifts it by at most one day's runs.
-		if s := d.r.schedule; s != nil && l.Key == d.r.key && t.Due.After(l.Origin) {
+		if s := d.r.Schedule; s != nil && l.Key == d.r.Key && t.Due.After(l.Origin) {
 			const margin = 25 * time.Hour
 			if t.Count > 1+s.Between(t.Due.Add(-margin), t.Through.Add(margin)).Count {
 				return false
@@ -82,28 +84,20 @@ func (d *decision) isPlausible(l *Ledger) bool {
 }
 
 // earliestAnchor returns the time before which c has had no scheduled time that could still start.
-func earliestAnchor(c *CronJob) time.Time {
+func earliestAnchor(c *spec.CronJob) time.Time {
 	if c.Status.LastSchedule.IsZero() {
 		return c.Created
 	}
-	return earlier(c.Created, c.Status.LastSchedule)
+	return spec.Earlier(c.Created, c.Status.LastSchedule)
 }
 
 // startOf returns the ledger entry for an existing Job.
-func (d *decision) startOf(c *Child) Tick {
-	t := Tick{Due: c.Due, Outcome: Started, Late: max(0, c.Created.Sub(c.Due.Add(d.r.offset))), Result: c.Result}
-	if c.finished() {
-		t.Took = c.runTime()
+func (d *decision) startOf(c *spec.Child) record.Tick {
+	t := record.Tick{Due: c.Due, Outcome: record.Started, Late: max(0, c.Created.Sub(c.Due.Add(d.r.Offset))), Result: c.Result}
+	if c.Finished() {
+		t.Took = c.RunTime()
 	}
-	return t.markWaited(d.r)
-}
-
-// markWaited records that a late start is the normal case for a dependent CronJob.
-func (t Tick) markWaited(r *Rules) Tick {
-	if len(r.after) > 0 && t.Late >= notablyLate {
-		t.Detail = detailWaited
-	}
-	return t
+	return t.MarkWaited(d.r)
 }
 
 // detectEdit updates the ledger if the schedule has changed since the last decision or, after a restart, since the ledger was
@@ -115,54 +109,54 @@ func (d *decision) detectEdit() {
 		return
 	}
 	switch {
-	case before != nil && before.key != r.key:
+	case before != nil && before.Key != r.Key:
 		// As upstream, unstarted times of the old schedule are dropped. Past times of the new schedule are not recorded as missed.
-		if before.schedule != nil {
-			outcome := SkippedEdited
+		if before.Schedule != nil {
+			outcome := record.SkippedEdited
 			if !l.Suspended.IsZero() {
-				outcome = SkippedSuspended
+				outcome = record.SkippedSuspended
 			}
-			l.add(before.schedule.Between(d.lastRecorded(before.schedule), d.o.Now), outcome, "")
+			l.Add(before.Schedule.Between(d.lastRecorded(before.Schedule), d.o.Now), outcome, "")
 			d.splitAtEdit(before)
 		}
 		d.dropQueue()
-		l.Until = later(l.Until, d.o.Now.Truncate(time.Second))
+		l.Until = spec.Later(l.Until, d.o.Now.Truncate(time.Second))
 		l.Origin = l.Until
 		l.Floor = d.o.Now
 		d.justEdited = !d.o.Due // a time that was due before the edit was seen still starts
 		d.m.urgent = true
-	case before == nil && l.Key != r.key:
+	case before == nil && l.Key != r.Key:
 		// Edited while no controller ran, at an unknown time.
 		d.dropQueue()
 		l.Origin = l.Until
 		l.Floor = d.o.Now
-	case before == nil && r.futureOnly && l.Generation != c.Generation:
+	case before == nil && r.FutureOnly && l.Generation != c.Generation:
 		l.Floor = d.o.Now // it may have been suspended and resumed
 	}
-	if !r.futureOnly {
+	if !r.FutureOnly {
 		l.Floor = time.Time{}
 	}
-	d.m.urgent = d.m.urgent || r.futureOnly && (!l.Floor.Equal(floor) || l.Generation != c.Generation)
-	l.Edge = l.Edge || l.Key != r.key
-	l.Key, l.Generation = r.key, 0
-	if r.futureOnly {
+	d.m.urgent = d.m.urgent || r.FutureOnly && (!l.Floor.Equal(floor) || l.Generation != c.Generation)
+	l.Edge = l.Edge || l.Key != r.Key
+	l.Key, l.Generation = r.Key, 0
+	if r.FutureOnly {
 		l.Generation = c.Generation
 	}
 }
 
 // splitAtEdit splits the old schedule's entries at the new schedule's latest time, the only one before the edit that can still
 // start.
-func (d *decision) splitAtEdit(before *Rules) {
-	if d.r.schedule == nil {
+func (d *decision) splitAtEdit(before *spec.Rules) {
+	if d.r.Schedule == nil {
 		return
 	}
 	l := &d.ledger
-	due := d.r.schedule.Between(d.anchor(), d.o.Now).Last
+	due := d.r.Schedule.Between(d.anchor(), d.o.Now).Last
 	for _, last := range [...]time.Time{due.Add(-1), due} {
-		if i, ok := l.at(due); ok && l.Ticks[i].Due.After(l.Origin) {
-			l.cut(before.schedule, i, last)
+		if i, ok := l.At(due); ok && l.Ticks[i].Due.After(l.Origin) {
+			l.Cut(before.Schedule, i, last)
 		}
-		if i := slices.IndexFunc(l.Ticks, func(t Tick) bool { return t.Due.After(last) }); i >= 0 {
+		if i := slices.IndexFunc(l.Ticks, func(t record.Tick) bool { return t.Due.After(last) }); i >= 0 {
 			l.Ticks[i].Edge = true // or trim would merge them again
 		}
 	}
@@ -172,10 +166,10 @@ func (d *decision) splitAtEdit(before *Rules) {
 func (d *decision) dropQueue() {
 	for i := range d.ledger.Ticks {
 		switch t := &d.ledger.Ticks[i]; {
-		case t.blocked():
-			t.Outcome = SkippedActive
-		case t.Outcome == Waiting:
-			t.Outcome, t.Detail = SkippedEdited, ""
+		case t.IsBlocked():
+			t.Outcome = record.SkippedActive
+		case t.Outcome == record.Waiting:
+			t.Outcome, t.Detail = record.SkippedEdited, ""
 		}
 	}
 }
@@ -183,7 +177,7 @@ func (d *decision) dropQueue() {
 // suspend records the start of a suspension, by which later scheduled times are classified.
 func (d *decision) suspend() {
 	if d.ledger.Suspended.IsZero() {
-		if d.r.schedule != nil {
+		if d.r.Schedule != nil {
 			d.updateLedger()
 		}
 		d.ledger.Suspended = d.o.Now
@@ -195,7 +189,7 @@ func (d *decision) updateLedger() {
 	d.recordUntil(d.now)
 	if !d.o.CronJob.Spec.Suspend && !d.ledger.Suspended.IsZero() {
 		d.ledger.Suspended = time.Time{}
-		if d.r.futureOnly {
+		if d.r.FutureOnly {
 			d.ledger.Floor = d.o.Now
 			d.m.urgent = true
 		}
@@ -206,7 +200,7 @@ func (d *decision) updateLedger() {
 // recordUntil records the scheduled times after ledger.Until, through until. Each gets the outcome that it has if it never
 // starts; candidates then finds those that still can.
 func (d *decision) recordUntil(until time.Time) {
-	s, l := d.r.schedule, &d.ledger
+	s, l := d.r.Schedule, &d.ledger
 	if s == nil || !until.After(l.Until) {
 		return
 	}
@@ -217,8 +211,8 @@ func (d *decision) recordUntil(until time.Time) {
 			continue
 		}
 		outcome, detail := d.classify(run.Last)
-		l.add(run, outcome, detail)
-		l.Ticks[len(l.Ticks)-1].Inferred = d.r.role == Observer && outcome != Unobserved
+		l.Add(run, outcome, detail)
+		l.Ticks[len(l.Ticks)-1].Inferred = d.r.Role == spec.Observer && outcome != record.Unobserved
 		from = run.Last
 		l.Until = run.Last
 	}
@@ -238,19 +232,19 @@ func (d *decision) lastRecorded(s *schedule.Schedule) time.Time {
 }
 
 // recordStart records an existing Job. Call recordUntil for the earlier times first.
-func (d *decision) recordStart(c *Child) {
+func (d *decision) recordStart(c *spec.Child) {
 	t := d.startOf(c)
 	t.Edge = d.ledger.Edge
 	d.ledger.Edge = false
-	d.ledger.set(d.r.schedule, t)
-	d.ledger.Until = later(d.ledger.Until, c.Due)
+	d.ledger.Set(d.r.Schedule, t)
+	d.ledger.Until = spec.Later(d.ledger.Until, c.Due)
 }
 
 // outcomeBoundaries splits an interval into parts whose scheduled times share an outcome, and returns the end of each, in order. A
 // long outage then costs a few calls of Between, and not one per scheduled time.
 func (d *decision) outcomeBoundaries(from, until time.Time) []time.Time {
 	outcomeBoundaries := []time.Time{d.status.LastSchedule, d.resumed(), d.awake().Add(-1), until}
-	if d.r.futureOnly {
+	if d.r.FutureOnly {
 		outcomeBoundaries = append(outcomeBoundaries, d.ledger.Floor)
 	}
 	for _, c := range d.blockers() {
@@ -263,7 +257,7 @@ func (d *decision) outcomeBoundaries(from, until time.Time) []time.Time {
 }
 
 // awake returns Observed.Awake without the spread offset. It is never in the future, even if the clock was set back.
-func (d *decision) awake() time.Time { return earlier(d.o.Awake.Add(-d.r.offset), d.now) }
+func (d *decision) awake() time.Time { return spec.Earlier(d.o.Awake.Add(-d.r.Offset), d.now) }
 
 // resumed returns the last instant of a suspension, without the spread offset, or the zero time. A suspension that ended
 // while the controller was down counts until the controller started.
@@ -278,28 +272,28 @@ func (d *decision) resumed() time.Time {
 }
 
 // classify returns the outcome of a scheduled time that has passed.
-func (d *decision) classify(due time.Time) (outcome Outcome, detail string) {
+func (d *decision) classify(due time.Time) (outcome record.Outcome, detail string) {
 	switch {
-	case d.r.role == Observer:
+	case d.r.Role == spec.Observer:
 		return d.inferCause(due)
 	case !due.After(d.status.LastSchedule):
-		return SkippedElsewhere, ""
+		return record.SkippedElsewhere, ""
 	case d.isSkippedDate(due):
-		return SkippedCalendar, ""
+		return record.SkippedCalendar, ""
 	case !due.After(d.resumed()):
-		return d.waitingOr(due, SkippedSuspended), ""
+		return d.waitingOr(due, record.SkippedSuspended), ""
 	case d.isBeforeEdit(due):
-		return SkippedEdited, ""
+		return record.SkippedEdited, ""
 	case !due.Before(d.awake()):
-		if d.r.queues() {
-			return Waiting, ""
+		if d.r.Queues() {
+			return record.Waiting, ""
 		}
-		return MissedLate, "" // updateWaiting reopens the latest one
+		return record.MissedLate, "" // updateWaiting reopens the latest one
 	}
 	if name := d.blockerAt(due); name != "" {
-		return d.waitingOr(due, SkippedActive), name
+		return d.waitingOr(due, record.SkippedActive), name
 	}
-	return d.waitingOr(due, MissedAway), ""
+	return d.waitingOr(due, record.MissedAway), ""
 }
 
 // blockerAt returns the name of a Job that was active at a scheduled time under Forbid, or "".
@@ -313,26 +307,26 @@ func (d *decision) blockerAt(due time.Time) string {
 }
 
 // waitingOr returns Waiting if a missed time is to be caught up, and otherwise missed.
-func (d *decision) waitingOr(due time.Time, missed Outcome) Outcome {
-	if d.r.catchesUpAll() && !d.isBeforeEdit(due) {
-		return Waiting
+func (d *decision) waitingOr(due time.Time, missed record.Outcome) record.Outcome {
+	if d.r.CatchesUpAll() && !d.isBeforeEdit(due) {
+		return record.Waiting
 	}
 	return missed
 }
 
 // isBeforeEdit reports whether a scheduled time must not be started because it lies before the last edit.
 func (d *decision) isBeforeEdit(due time.Time) bool {
-	return d.r.futureOnly && !due.After(d.ledger.Floor)
+	return d.r.FutureOnly && !due.After(d.ledger.Floor)
 }
 
 // blockers returns the Jobs that block, or have blocked, a start under Forbid.
-func (d *decision) blockers() []*Child {
-	if d.r.concurrency != Forbid || d.r.queues() {
+func (d *decision) blockers() []*spec.Child {
+	if d.r.Concurrency != spec.Forbid || d.r.Queues() {
 		return nil
 	}
-	var jobs []*Child
+	var jobs []*spec.Child
 	for _, c := range d.sorted {
-		if lists(d.status.Active, c.UID) || c.scheduledBy(d.o.CronJob.Name) && c.finished() && !c.Ended.IsZero() {
+		if spec.Lists(d.status.Active, c.UID) || c.ScheduledBy(d.o.CronJob.Name) && c.Finished() && !c.Ended.IsZero() {
 			jobs = append(jobs, c)
 		}
 	}
@@ -341,48 +335,34 @@ func (d *decision) blockers() []*Child {
 
 // updateWaiting closes the entries that can no longer start, and marks the newest as waiting.
 func (d *decision) updateWaiting() {
-	l, s := &d.ledger, d.r.schedule
-	if newest := l.find(l.Until); newest != nil && l.Until.After(d.recordedUntil) {
-		missed := newest.Outcome == MissedAway || newest.Outcome == SkippedSuspended || newest.Outcome == SkippedActive
+	l, s := &d.ledger, d.r.Schedule
+	if newest := l.Find(l.Until); newest != nil && l.Until.After(d.recordedUntil) {
+		missed := newest.Outcome == record.MissedAway || newest.Outcome == record.SkippedSuspended || newest.Outcome == record.SkippedActive
 		switch {
-		case newest.Outcome == MissedLate,
-			d.r.concurrency == Enqueue && d.r.catchUp == CatchUpLatest && missed && !d.isBeforeEdit(l.Until),
-			d.r.concurrency == Enqueue && newest.Outcome == MissedAway && d.onTime(l.Until, newest) && !d.isBeforeEdit(l.Until):
-			l.set(s, Tick{Due: l.Until, Outcome: Waiting})
+		case newest.Outcome == record.MissedLate,
+			d.r.Concurrency == spec.Enqueue && d.r.CatchUp == spec.CatchUpLatest && missed && !d.isBeforeEdit(l.Until),
+			d.r.Concurrency == spec.Enqueue && newest.Outcome == record.MissedAway && d.onTime(l.Until, newest) && !d.isBeforeEdit(l.Until):
+			l.Set(s, record.Tick{Due: l.Until, Outcome: record.Waiting})
 		}
 	}
 	newest := d.sinceLastStart().Last // not recorded if it lies before an edit
 	for i := range l.Ticks {
 		t := &l.Ticks[i]
-		if t.Outcome != Waiting {
+		if t.Outcome != record.Waiting {
 			continue
 		}
 		switch {
-		case !t.Through.After(d.status.LastSchedule) && t.blocked():
-			t.Outcome = SkippedActive
+		case !t.Through.After(d.status.LastSchedule) && t.IsBlocked():
+			t.Outcome = record.SkippedActive
 		case !t.Through.After(d.status.LastSchedule):
-			t.Outcome, t.Detail = SkippedElsewhere, ""
-		case d.r.queues(), t.Through.Equal(l.Until), t.Through.Equal(newest):
+			t.Outcome, t.Detail = record.SkippedElsewhere, ""
+		case d.r.Queues(), t.Through.Equal(l.Until), t.Through.Equal(newest):
 		case t.WaitsForDependency():
 			d.giveUp(t)
 		case t.Detail != "":
-			t.Outcome = SkippedActive
+			t.Outcome = record.SkippedActive
 		default:
-			t.Outcome = MissedLate
+			t.Outcome = record.MissedLate
 		}
 	}
-}
-
-func earlier(a, b time.Time) time.Time {
-	if b.Before(a) {
-		return b
-	}
-	return a
-}
-
-func later(a, b time.Time) time.Time {
-	if b.After(a) {
-		return b
-	}
-	return a
 }

@@ -7,19 +7,21 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	apivalidation "k8s.io/apimachinery/pkg/api/validation"
 	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 )
 
 // Memory is what a controller keeps between decisions: unwritten changes, and what it has already checked or reported.
 // Losing it repeats requests and events, but neither loses nor repeats a run. The zero value is empty. It is immutable.
 type Memory struct {
-	rules       *Rules  // of the previous decision; nil: there was none
-	pending     Changes // status changes that are not stored yet
-	ledger      string  // encoded; "": not read yet
-	urgent      bool    // ledger holds a change that is not stored yet and must not be lost
-	isDerivable bool    // see Ledger.isDerivable
-	stored      string  // the stored text that was last merged into ledger
+	rules       *spec.Rules // of the previous decision; nil: there was none
+	pending     Changes     // status changes that are not stored yet
+	ledger      string      // encoded; "": not read yet
+	urgent      bool        // ledger holds a change that is not stored yet and must not be lost
+	isDerivable bool        // see isDerivable
+	stored      string      // the stored text that was last merged into ledger
 
 	// storedUntil is the latest start that the API server has recorded, in the status or the ledger. It stays if a user resets the
 	// status.
@@ -59,7 +61,7 @@ type Changes struct {
 }
 
 // Apply returns the status with the changes. It shares memory with both and must not be changed.
-func (c *Changes) Apply(s Status) Status {
+func (c *Changes) Apply(s spec.Status) spec.Status {
 	if len(c.Remove) > 0 {
 		s.Active = slices.DeleteFunc(slices.Clone(s.Active), func(ref corev1.ObjectReference) bool {
 			return slices.Contains(c.Remove, ref.UID)
@@ -67,7 +69,7 @@ func (c *Changes) Apply(s Status) Status {
 	}
 	s.Active = slices.Clip(s.Active)
 	for _, ref := range c.Add {
-		if !lists(s.Active, ref.UID) {
+		if !spec.Lists(s.Active, ref.UID) {
 			s.Active = append(s.Active, ref)
 		}
 	}
@@ -81,15 +83,15 @@ func (c *Changes) Apply(s Status) Status {
 }
 
 // unstored returns the changes that s does not have yet.
-func (c *Changes) unstored(s Status) Changes {
+func (c *Changes) unstored(s spec.Status) Changes {
 	var rest Changes
 	for _, ref := range c.Add {
-		if !lists(s.Active, ref.UID) {
+		if !spec.Lists(s.Active, ref.UID) {
 			rest.Add = append(rest.Add, ref)
 		}
 	}
 	for _, uid := range c.Remove {
-		if lists(s.Active, uid) {
+		if spec.Lists(s.Active, uid) {
 			rest.Remove = append(rest.Remove, uid)
 		}
 	}
@@ -104,7 +106,7 @@ func (c *Changes) unstored(s Status) Changes {
 
 // add lists a Job as active.
 func (c *Changes) add(ref corev1.ObjectReference) {
-	if !lists(c.Add, ref.UID) {
+	if !spec.Lists(c.Add, ref.UID) {
 		c.Add = append(slices.Clip(c.Add), ref)
 	}
 }
@@ -115,10 +117,6 @@ func (c *Changes) remove(uid types.UID) {
 	if !slices.Contains(c.Remove, uid) {
 		c.Remove = append(slices.Clip(c.Remove), uid)
 	}
-}
-
-func lists(active []corev1.ObjectReference, uid types.UID) bool {
-	return slices.ContainsFunc(active, func(ref corev1.ObjectReference) bool { return ref.UID == uid })
 }
 
 // Urgency is how soon a Record must be written.
@@ -133,7 +131,7 @@ const (
 
 // Record is what must be stored: in one write to the CronJob's status or, by an observer, to its CronJobHistory.
 type Record struct {
-	Status  Status
+	Status  spec.Status
 	Ledger  string // "" if no ledger is kept
 	Urgency Urgency
 }
@@ -142,26 +140,26 @@ type Record struct {
 // write, because the CronJob may have changed since the decision.
 //
 // Differs: upstream writes a status that it copied before deciding, and can lose the decision.
-func (m *Memory) Record(c *CronJob, o Options) Record {
+func (m *Memory) Record(c *spec.CronJob, o Options) Record {
 	r := Record{Status: c.Status}
-	if m.rules != nil && m.rules.role == Observer {
+	if m.rules != nil && m.rules.Role == spec.Observer {
 		return m.observerRecord(c)
 	}
 	if rest := m.pending.unstored(c.Status); !rest.empty() {
 		r.Status, r.Urgency = m.pending.Apply(c.Status), AtOnce
-		if m.rules.role != Sole && len(rest.Add) == 0 && rest.LastSchedule.IsZero() {
+		if m.rules.Role != spec.Sole && len(rest.Add) == 0 && rest.LastSchedule.IsZero() {
 			r.Urgency = Eventually // the built-in controller records finished Jobs, even for a suspended CronJob
 		}
 	}
 	if o.LedgerSize == 0 {
 		return r
 	}
-	stored := c.Annotations[LedgerAnnotation]
+	stored := c.Annotations[spec.LedgerAnnotation]
 	r.Ledger = stored
-	if m.ledger == "" || m.isDerivable && c.StoredLedger() == "" {
+	if m.ledger == "" || m.isDerivable && record.Stored(c) == "" {
 		return r
 	}
-	if r.Ledger = fitLedger(m.ledger, c); r.Ledger != stored {
+	if r.Ledger = record.FitLedger(m.ledger, c); r.Ledger != stored {
 		r.Urgency = max(r.Urgency, Eventually)
 		if m.urgent {
 			r.Urgency = AtOnce
@@ -172,9 +170,9 @@ func (m *Memory) Record(c *CronJob, o Options) Record {
 
 // observerRecord is Record for a CronJob that the built-in controller schedules. Any write to that CronJob could make the
 // built-in controller's status update conflict, after which it may repeat a run.
-func (m *Memory) observerRecord(c *CronJob) Record {
+func (m *Memory) observerRecord(c *spec.CronJob) Record {
 	r := Record{Status: c.Status, Ledger: m.ledger}
-	if c.Deleting || c.History != nil && c.History.Ledger == m.ledger && c.StoredLedger() == m.ledger {
+	if c.Deleting || c.History != nil && c.History.Ledger == m.ledger && record.Stored(c) == m.ledger {
 		return r
 	}
 	r.Urgency = Eventually
@@ -188,37 +186,9 @@ func (m *Memory) observerRecord(c *CronJob) Record {
 // over a later write by another controller.
 func (m *Memory) Written() Memory {
 	next := *m
-	next.storedUntil = later(m.storedUntil, m.pending.LastSchedule)
+	next.storedUntil = spec.Later(m.storedUntil, m.pending.LastSchedule)
 	next.pending, next.urgent = Changes{}, false
 	return next
-}
-
-// LedgerRoom returns how many bytes the other annotations of c leave for the ledger. It may be negative.
-func LedgerRoom(c *CronJob) int {
-	room := apivalidation.TotalAnnotationSizeLimitB - len(LedgerAnnotation)
-	for key, value := range c.Annotations {
-		if key != LedgerAnnotation {
-			room -= len(key) + len(value)
-		}
-	}
-	return room
-}
-
-// fitLedger drops the oldest entries of an encoded ledger until it fits LedgerRoom, and returns "" if it cannot fit.
-// The API server would otherwise reject the status that is written with it.
-func fitLedger(text string, c *CronJob) string {
-	room := LedgerRoom(c)
-	if len(text) <= room {
-		return text
-	}
-	l, err := DecodeLedger(text, c.UID)
-	for size := len(l.Ticks) - 1; err == nil && size >= 0; size-- {
-		l.trim(size)
-		if text = l.Encode(c.UID); len(text) <= room {
-			return text
-		}
-	}
-	return ""
 }
 
 func (c *Changes) empty() bool {

@@ -5,18 +5,26 @@ package cronjob
 import (
 	"time"
 
-	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/types"
-
-	"github.com/drover-dev/drover/internal/apis/drover/v1alpha1"
+	"github.com/drover-dev/drover/internal/core/cronjob/backfill"
+	"github.com/drover-dev/drover/internal/core/cronjob/graph"
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
+	"github.com/drover-dev/drover/internal/core/schedule"
 )
+
+// graphOf returns the graph in which o.CronJob is in the observed version, and its step without its Jobs.
+func graphOf(o Observed) (*graph.Graph, *graph.Step) {
+	g, self := graph.New(o.Steps), graph.NewStep(o.CronJob, o.Rules, nil)
+	g.Put(self)
+	return g, self
+}
 
 // Observed is the input of one decision. This package never modifies it.
 type Observed struct {
-	CronJob  *CronJob // the newest version known: from the cache, or the response to our own write
-	Rules    *Rules   // the result of Read for that version
-	Children []Child  // its cached Jobs and the finished ones deleted since the last decision, in any order
-	Memory   Memory   // from the last Account; the zero value after a restart
+	CronJob  *spec.CronJob // the newest version known: from the cache, or the response to our own write
+	Rules    *spec.Rules   // the result of Read for that version
+	Children []spec.Child  // its cached Jobs and the finished ones deleted since the last decision, in any order
+	Memory   Memory        // from the last Account; the zero value after a restart
 	Now      time.Time
 	Due      bool // the last plan's Wake has passed, so this decision is not caused by an edit alone
 	// Awake is when the controller last started, the machine woke, or the clock was set forward. Scheduled times before it passed
@@ -24,8 +32,8 @@ type Observed struct {
 	Awake   time.Time
 	Options Options
 
-	Steps         Steps // the other CronJobs of its namespace; called only if it has upstreams
-	HasDependents bool  // another CronJob names it as an upstream
+	Steps         graph.Steps // the other CronJobs of its namespace; called only if it has upstreams
+	HasDependents bool        // another CronJob names it as an upstream
 }
 
 // Options holds the limits and event texts of decisions.
@@ -64,88 +72,27 @@ func VolcanoOptions() Options {
 	return o
 }
 
-// CronJob holds the fields of a batch/v1 or Volcano CronJob that decisions use.
-type CronJob struct {
-	Namespace, Name string
-	UID             types.UID
-	Generation      int64
-	Created         time.Time
-	Deleting        bool
-	Volcano         bool // not batch/v1
-	Adopted         bool // see IsAdopted; Spec.Suspend then reflects AnnotationSuspend
-	Annotations     map[string]string
-	Spec            Spec
-	Status          Status
-
-	// History and Backfills are Drover's resources for this CronJob; see Attach.
-	History   *v1alpha1.CronJobHistory // nil: it has none
-	Backfills []*v1alpha1.Backfill     // oldest first
-	// Unreadable is set by commands that were denied access to those resources.
-	Unreadable error
+// Read returns the rules of a CronJob for its StoredRole. zones loads time zones, and local applies to schedules that set
+// none. Errors become part of the rules, and Decide reports them.
+func Read(c *spec.CronJob, zones schedule.Zones, local *time.Location) *spec.Rules {
+	return ReadAs(record.StoredRole(c), c, zones, local)
 }
 
-// Spec is the part of a CronJob that users write.
-type Spec struct {
-	Schedule         string
-	TimeZone         *string
-	StartingDeadline *time.Duration // nil: none
-	Concurrency      Concurrency
-	Suspend          bool
-
-	SuccessfulLimit, FailedLimit *int32 // of finished Jobs to keep; nil: all
-	KeepTerminated               bool   // FailedLimit does not apply to Terminated Jobs
+// ReadAs is Read for a controller, which knows its role.
+func ReadAs(role spec.Role, c *spec.CronJob, zones schedule.Zones, local *time.Location) *spec.Rules {
+	r := spec.ParseRules(role, c, zones, local)
+	if _, err := backfill.FromAnnotation(c); err != nil {
+		r.AnnotationErrs = append(r.AnnotationErrs, err)
+	}
+	return r
 }
 
-// Status is the part of a CronJob that its controller writes. Unset times are zero.
-type Status struct {
-	Active                    []corev1.ObjectReference
-	LastSchedule, LastSuccess time.Time
-}
-
-// Concurrency is the policy for a scheduled time while earlier Jobs are active.
-type Concurrency string
-
-// The concurrency policies. Enqueue is chosen by annotation.
-const (
-	Allow   Concurrency = "Allow"
-	Forbid  Concurrency = "Forbid"
-	Replace Concurrency = "Replace"
-	Enqueue Concurrency = "Enqueue" // scheduled times wait for active Jobs to finish, in order
-)
-
-// Child holds the fields of a batch/v1 or Volcano Job that decisions use.
-type Child struct {
-	Name, ResourceVersion string
-	UID                   types.UID
-	Controller            types.UID // UID of its controller
-
-	Created    time.Time
-	Started    time.Time // zero: has not started yet
-	Deleting   bool
-	Due        time.Time // scheduled time from its annotation; zero: none
-	Manual     bool      // started manually
-	Triggered  bool      // started manually, under the concurrency policy
-	Repeat     bool      // a retry or rerun of one of its Jobs; the CronJob does not own it, and uses only its result
-	Result     Result
-	Terminated bool      // a Volcano Job in phase Terminated; its Result is Failed
-	Ended      time.Time // zero: not yet, or unknown
-}
-
-// Result is the final state of a Job.
-type Result string
-
-// The results. Complete and Failed are the condition types of a batch/v1 Job.
-const (
-	Running  Result = ""
-	Complete Result = "Complete"
-	Failed   Result = "Failed"
-	Replaced Result = "Replaced" // deleted to make room for the next
-	Gone     Result = "Gone"     // deleted by a user while it ran
-)
-
-func (c *Child) finished() bool { return c.Result != Running }
-
-// scheduledBy reports whether c is a regular run of that CronJob, and not a triggered or backfilled one.
-func (c *Child) scheduledBy(cronJob string) bool {
-	return !c.Due.IsZero() && c.Name == JobName(cronJob, c.Due)
+// ValidateAnnotations returns an error for each invalid annotation, with its name and the fix. A controller ignores such
+// annotations, or holds the runs for an invalid start condition; admission may reject them.
+func ValidateAnnotations(c *spec.CronJob) []error {
+	errs := spec.AnnotationErrors(c)
+	if _, err := backfill.FromAnnotation(c); err != nil {
+		errs = append(errs, err)
+	}
+	return errs
 }

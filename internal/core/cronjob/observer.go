@@ -7,6 +7,9 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 )
 
 const (
@@ -19,12 +22,12 @@ const (
 // observe records the runs of a CronJob that the built-in controller schedules. It plans no action.
 func (d *decision) observe() {
 	c, l := d.o.CronJob, &d.ledger
-	if l.Key != d.r.key {
+	if l.Key != d.r.Key {
 		d.restartLedger()
 	}
 	d.recordStarts()
 	d.inferResults()
-	if c.Deleting || d.r.schedule == nil || d.r.zoneErr != nil {
+	if c.Deleting || d.r.Schedule == nil || d.r.ZoneErr != nil {
 		return
 	}
 	if l.Suspended.IsZero() {
@@ -40,7 +43,7 @@ func (d *decision) observe() {
 		return
 	}
 	l.Suspended = time.Time{}
-	if next := d.r.schedule.Next(d.lastRecorded(d.r.schedule)); !next.IsZero() {
+	if next := d.r.Schedule.Next(d.lastRecorded(d.r.Schedule)); !next.IsZero() {
 		d.wake(next.Add(startGrace))
 	}
 }
@@ -49,28 +52,28 @@ func (d *decision) observe() {
 func (d *decision) restartLedger() {
 	l := &d.ledger
 	d.dropQueue()
-	l.Until = later(l.Until, d.now.Truncate(time.Second))
-	l.Origin, l.Key, l.Edge = l.Until, d.r.key, true
+	l.Until = spec.Later(l.Until, d.now.Truncate(time.Second))
+	l.Origin, l.Key, l.Edge = l.Until, d.r.Key, true
 }
 
 // recordStarts records the runs that the Jobs and lastScheduleTime prove.
 func (d *decision) recordStarts() {
 	l := &d.ledger
 	for _, c := range d.sorted {
-		if !c.scheduledBy(d.o.CronJob.Name) {
+		if !c.ScheduledBy(d.o.CronJob.Name) {
 			continue
 		}
-		if t := l.find(c.Due); t == nil || t.Outcome != Started || t.Late < 0 {
-			d.recordUntil(earlier(d.now, c.Due.Add(-1)))
+		if t := l.Find(c.Due); t == nil || t.Outcome != record.Started || t.Late < 0 {
+			d.recordUntil(spec.Earlier(d.now, c.Due.Add(-1)))
 			d.recordStart(c)
 		}
 		d.recordResult(c)
 	}
 	last := d.status.LastSchedule.UTC()
-	if !last.IsZero() && !l.started(last) && minute(last) != minute(l.lastStart()) && last.Before(d.now.Add(maxClockSkew)) {
-		d.recordUntil(earlier(d.now, last.Add(-1)))
-		l.set(d.r.schedule, Tick{Due: last, Outcome: Started, Late: -time.Second, Inferred: true})
-		l.Until = later(l.Until, last)
+	if !last.IsZero() && !l.Started(last) && spec.Minute(last) != spec.Minute(l.LastStart()) && last.Before(d.now.Add(maxClockSkew)) {
+		d.recordUntil(spec.Earlier(d.now, last.Add(-1)))
+		l.Set(d.r.Schedule, record.Tick{Due: last, Outcome: record.Started, Late: -time.Second, Inferred: true})
+		l.Until = spec.Later(l.Until, last)
 	}
 }
 
@@ -78,49 +81,49 @@ func (d *decision) recordStarts() {
 func (d *decision) inferResults() {
 	for i := range d.ledger.Ticks {
 		t := &d.ledger.Ticks[i]
-		if t.Outcome != Started || t.Result != Running || t.Due.After(d.status.LastSchedule) {
+		if t.Outcome != record.Started || t.Result != spec.Running || t.Due.After(d.status.LastSchedule) {
 			continue
 		}
-		name := JobName(d.o.CronJob.Name, t.Due)
-		if slices.ContainsFunc(d.sorted, func(c *Child) bool { return c.Name == name }) ||
+		name := spec.JobName(d.o.CronJob.Name, t.Due)
+		if slices.ContainsFunc(d.sorted, func(c *spec.Child) bool { return c.Name == name }) ||
 			slices.ContainsFunc(d.status.Active, func(ref corev1.ObjectReference) bool { return ref.Name == name }) {
 			continue
 		}
-		t.Result, t.Inferred = Gone, true
+		t.Result, t.Inferred = spec.Gone, true
 		switch latest, succeededSince := t.Due.Equal(d.status.LastSchedule), !d.status.LastSuccess.Before(t.Due); {
 		case latest && succeededSince:
-			t.Result = Complete
-		case !latest && !succeededSince && d.r.concurrency == Replace:
-			t.Result = Replaced
+			t.Result = spec.Complete
+		case !latest && !succeededSince && d.r.Concurrency == spec.Replace:
+			t.Result = spec.Replaced
 		}
 	}
 }
 
 // inferCause returns the most likely reason why a scheduled time has no Job.
-func (d *decision) inferCause(due time.Time) (outcome Outcome, detail string) {
+func (d *decision) inferCause(due time.Time) (outcome record.Outcome, detail string) {
 	unobserved := due.Before(d.awake()) && !due.After(d.status.LastSchedule)
 	switch blocker := d.blockerAt(due); {
 	case !unobserved && !due.After(d.resumed()):
-		return SkippedSuspended, ""
+		return record.SkippedSuspended, ""
 	case blocker != "":
-		return SkippedActive, blocker
+		return record.SkippedActive, blocker
 	case unobserved:
-		return Unobserved, ""
-	case d.r.isSubMinute():
-		return SkippedMinute, ""
+		return record.Unobserved, ""
+	case d.r.IsSubMinute():
+		return record.SkippedMinute, ""
 	}
-	return MissedLate, ""
+	return record.MissedLate, ""
 }
 
 // updateObservedWaiting keeps the latest scheduled time waiting while the built-in controller may still start it.
 func (d *decision) updateObservedWaiting() {
 	l := &d.ledger
-	if t := l.find(l.Until); t != nil && l.Until.After(d.recordedUntil) && (t.Outcome == MissedLate || t.Outcome == SkippedActive) {
-		l.set(d.r.schedule, Tick{Due: l.Until, Outcome: Waiting, Detail: t.Detail, Inferred: true})
+	if t := l.Find(l.Until); t != nil && l.Until.After(d.recordedUntil) && (t.Outcome == record.MissedLate || t.Outcome == record.SkippedActive) {
+		l.Set(d.r.Schedule, record.Tick{Due: l.Until, Outcome: record.Waiting, Detail: t.Detail, Inferred: true})
 	}
 	for i := range l.Ticks {
 		t := &l.Ticks[i]
-		if t.Outcome != Waiting {
+		if t.Outcome != record.Waiting {
 			continue
 		}
 		if t.WaitsForDependency() { // from before a forced release
@@ -132,14 +135,14 @@ func (d *decision) updateObservedWaiting() {
 			if deadline := d.o.CronJob.Spec.StartingDeadline; deadline != nil {
 				d.wake(t.Through.Add(*deadline + time.Second))
 			}
-		case t.Through.Before(d.status.LastSchedule) && d.r.schedule.Next(t.Through).Add(startGrace).Before(d.awake()) && d.blockerAt(t.Through) == "":
-			t.Outcome, t.Detail, t.Inferred = Unobserved, "", false // it may have run, and been pruned, while Drover was down
+		case t.Through.Before(d.status.LastSchedule) && d.r.Schedule.Next(t.Through).Add(startGrace).Before(d.awake()) && d.blockerAt(t.Through) == "":
+			t.Outcome, t.Detail, t.Inferred = record.Unobserved, "", false // it may have run, and been pruned, while Drover was down
 		case t.Detail != "":
-			t.Outcome = SkippedActive
+			t.Outcome = record.SkippedActive
 		case late:
-			t.Outcome = MissedDeadline
+			t.Outcome = record.MissedDeadline
 		default:
-			t.Outcome = MissedLate
+			t.Outcome = record.MissedLate
 		}
 	}
 }

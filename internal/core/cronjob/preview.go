@@ -9,14 +9,16 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 )
 
 // Forecast is what a controller does right after a CronJob is created or changed, if all of its requests succeed.
 type Forecast struct {
-	Start          []Start
+	Start          []spec.Start
 	Replace, Prune []Deletion
 	// Deferred are past scheduled times that start only if the CronJob is synced again before its next run.
-	Deferred []Start
+	Deferred []spec.Start
 	NextRun  time.Time // see Summary
 }
 
@@ -24,7 +26,7 @@ type Forecast struct {
 // role it predicts the built-in controller, by applying the spec alone.
 func Preview(before *Observed, after Observed) Forecast {
 	o := alone(after)
-	if before != nil && (before.Rules.role == Observer) == (after.Rules.role == Observer) {
+	if before != nil && (before.Rules.Role == spec.Observer) == (after.Rules.Role == spec.Observer) {
 		p := Decide(alone(*before)) // the controller remembers the old version, which is how it notices an edit
 		o.Memory = p.next
 		o.Memory.ledger = p.ledger.Encode(o.CronJob.UID)
@@ -46,7 +48,7 @@ func Preview(before *Observed, after Observed) Forecast {
 // alone returns a copy of o for a controller that does all the work itself, in one plan.
 func alone(o Observed) Observed {
 	o.CronJob, o.Rules, o.Children = new(*o.CronJob), new(*o.Rules), slices.Clone(o.Children)
-	o.Rules.role, o.Options.MaxStarts = Sole, maxCatchUpLimit
+	o.Rules.Role, o.Options.MaxStarts = spec.Sole, spec.MaxCatchUpLimit
 	return o
 }
 
@@ -57,7 +59,7 @@ func simulateSync(o *Observed, p Plan) Accounting {
 		out.Check = append(out.Check, CheckOutcome{Err: apierrors.NewNotFound(schema.GroupResource{Resource: "jobs"}, ref.Name)})
 	}
 	for _, s := range p.Start {
-		job := Child{Name: s.Name, UID: types.UID(s.Name), Controller: o.CronJob.UID, Created: o.Now, Due: s.Due.UTC()}
+		job := spec.Child{Name: s.Name, UID: types.UID(s.Name), Controller: o.CronJob.UID, Created: o.Now, Due: s.Due.UTC()}
 		out.Start, o.Children = append(out.Start, StartOutcome{Job: &job, At: o.Now}), append(o.Children, job)
 	}
 	a := Account(*o, p, out)

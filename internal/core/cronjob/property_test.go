@@ -17,6 +17,8 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/core/schedule"
 )
 
@@ -161,13 +163,13 @@ func randomOptions(r *rand.Rand, zone string) []option {
 		key    string
 		values []string
 	}{
-		{AnnotationDST, []string{"once", "skip", "both"}},
-		{AnnotationCatchUp, []string{"none", "all", "latest"}},
-		{AnnotationCatchUpLimit, []string{"1", "7", "1000"}},
-		{AnnotationSpread, []string{"1m", "1h", "90s"}},
-		{AnnotationOnEdit, []string{"future-only"}},
-		{AnnotationConcurrency, []string{"Enqueue"}},
-		{AnnotationMaxActive, []string{"1", "3"}},
+		{spec.AnnotationDST, []string{"once", "skip", "both"}},
+		{spec.AnnotationCatchUp, []string{"none", "all", "latest"}},
+		{spec.AnnotationCatchUpLimit, []string{"1", "7", "1000"}},
+		{spec.AnnotationSpread, []string{"1m", "1h", "90s"}},
+		{spec.AnnotationOnEdit, []string{"future-only"}},
+		{spec.AnnotationConcurrency, []string{"Enqueue"}},
+		{spec.AnnotationMaxActive, []string{"1", "3"}},
 	} {
 		if value := pick(r, a.values); r.IntN(4) == 0 {
 			options = append(options, annotated(a.key, value))
@@ -177,15 +179,15 @@ func randomOptions(r *rand.Rand, zone string) []option {
 }
 
 func ledgerOf(c *batchv1.CronJob) map[string]string {
-	if text, ok := c.Annotations[LedgerAnnotation]; ok {
-		return map[string]string{LedgerAnnotation: text}
+	if text, ok := c.Annotations[spec.LedgerAnnotation]; ok {
+		return map[string]string{spec.LedgerAnnotation: text}
 	}
 	return nil
 }
 
 // horizon returns a time in which a few hundred scheduled times pass.
 func (l *randomRun) horizon() time.Duration {
-	s := Read(FromBatch(l.cron), time.LoadLocation, time.UTC).Schedule()
+	s := Read(spec.FromBatch(l.cron), time.LoadLocation, time.UTC).Schedule
 	d := time.Hour
 	for d < 4*366*24*time.Hour && s.Between(l.now, l.now.Add(d)).Count < 60 {
 		d *= 2
@@ -194,8 +196,8 @@ func (l *randomRun) horizon() time.Duration {
 }
 
 func (l *randomRun) beginPeriod(from time.Time) {
-	rules := Read(FromBatch(l.cron), time.LoadLocation, time.UTC)
-	l.periods = append(l.periods, schedulePeriod{schedule: rules.Schedule(), from: from, edited: from})
+	rules := Read(spec.FromBatch(l.cron), time.LoadLocation, time.UTC)
+	l.periods = append(l.periods, schedulePeriod{schedule: rules.Schedule, from: from, edited: from})
 }
 
 // editSchedule edits the CronJob and starts a new period. It skips an edit that would multiply the number of scheduled times.
@@ -207,38 +209,38 @@ func (l *randomRun) editSchedule(horizon time.Duration, options ...option) {
 	for _, o := range options {
 		o(next)
 	}
-	if s := Read(FromBatch(next), time.LoadLocation, time.UTC).Schedule(); s.Between(l.now, l.now.Add(horizon)).Count > 500 {
+	if s := Read(spec.FromBatch(next), time.LoadLocation, time.UTC).Schedule; s.Between(l.now, l.now.Add(horizon)).Count > 500 {
 		return
 	}
-	before := Read(FromBatch(l.cron), time.LoadLocation, time.UTC)
+	before := Read(spec.FromBatch(l.cron), time.LoadLocation, time.UTC)
 	d := begin(l.observe())
 	anchor, recordedUntil := d.anchor(), d.ledger.Until // the clock may have been set back since
 	l.edit("edits to "+next.Spec.Schedule, options...)
-	after := Read(FromBatch(l.cron), time.LoadLocation, time.UTC)
-	if before.key == after.key {
+	after := Read(spec.FromBatch(l.cron), time.LoadLocation, time.UTC)
+	if before.Key == after.Key {
 		return
 	}
 	e := &l.periods[len(l.periods)-1]
-	e.until = later(l.now, recordedUntil)
+	e.until = spec.Later(l.now, recordedUntil)
 	edited := l.now.Truncate(time.Second)
 	for at := recordedUntil; !at.IsZero() && !at.After(e.until); at = e.schedule.Next(at) {
-		edited = later(edited, at)
+		edited = spec.Later(edited, at)
 	}
 	from := edited
-	if after.schedule.Every() > 0 {
+	if after.Schedule.Every() > 0 {
 		from = begin(l.observe()).anchor() // the controller's last start
 	}
 	// The ledger can split only entries of the previous schedule. It is approximate if an edit reopens a time of an older
 	// schedule, or if scheduled times overlap because the clock is behind.
 	l.approximate = l.approximate || l.back > 0
-	past := []time.Time{after.schedule.Between(anchor, l.now).Last, after.schedule.Between(anchor, edited).Last}
+	past := []time.Time{after.Schedule.Between(anchor, l.now).Last, after.Schedule.Between(anchor, edited).Last}
 	for _, at := range past {
 		l.approximate = l.approximate || len(l.periods) > 1 && !at.After(e.edited)
 	}
-	l.periods = append(l.periods, schedulePeriod{schedule: after.schedule, from: from, edited: edited, past: past})
+	l.periods = append(l.periods, schedulePeriod{schedule: after.Schedule, from: from, edited: edited, past: past})
 	// If the process exits before it stores the edit, its time is lost.
 	for range 60 {
-		if ledger, err := DecodeLedger(l.cron.Annotations[LedgerAnnotation], l.cron.UID); err == nil && ledger.Key == after.key {
+		if ledger, err := record.DecodeLedger(l.cron.Annotations[spec.LedgerAnnotation], l.cron.UID); err == nil && ledger.Key == after.Key {
 			return
 		}
 		l.forward(time.Second)
@@ -291,7 +293,7 @@ func (l *randomRun) randomEvent(horizon time.Duration) {
 		}
 	case 10:
 		if l.ctl != nil {
-			l.createJob(Start{Name: TriggerName(l.cron.Name, l.now)})
+			l.createJob(spec.Start{Name: spec.TriggerName(l.cron.Name, l.now)})
 		}
 	case 11:
 		if l.ctl != nil {
@@ -314,7 +316,7 @@ func sortedNames(jobs map[string]*batchv1.Job) []string {
 
 // checkCreation checks each new Job.
 func (l *randomRun) checkCreation(j *batchv1.Job) {
-	child := ChildFromBatch(j)
+	child := spec.ChildFromBatch(j)
 	if l.names[j.Name] {
 		l.t.Errorf("%v: %s is created a second time", l.now, j.Name)
 	}
@@ -327,28 +329,28 @@ func (l *randomRun) checkCreation(j *batchv1.Job) {
 	}
 	l.last = child.Due
 	rules := l.ctl.rules
-	spec := FromBatch(l.ctl.cron).Spec
-	if spec.Suspend || l.ctl.cron.DeletionTimestamp != nil {
+	current := spec.FromBatch(l.ctl.cron).Spec
+	if current.Suspend || l.ctl.cron.DeletionTimestamp != nil {
 		l.t.Errorf("%v: %s is created although the CronJob is suspended or going", l.now, j.Name)
 	}
-	shifted := l.now.Add(-rules.Offset())
+	shifted := l.now.Add(-rules.Offset)
 	if child.Due.After(shifted) {
-		l.t.Errorf("%v: %s is created before it is due: %v, offset %v", l.now, j.Name, child.Due, rules.Offset())
+		l.t.Errorf("%v: %s is created before it is due: %v, offset %v", l.now, j.Name, child.Due, rules.Offset)
 	}
-	if spec.StartingDeadline != nil && child.Due.Add(*spec.StartingDeadline).Before(shifted.Truncate(time.Second)) {
-		l.t.Errorf("%v: %s is created after its deadline: %v + %v", l.now, j.Name, child.Due, *spec.StartingDeadline)
+	if current.StartingDeadline != nil && child.Due.Add(*current.StartingDeadline).Before(shifted.Truncate(time.Second)) {
+		l.t.Errorf("%v: %s is created after its deadline: %v + %v", l.now, j.Name, child.Due, *current.StartingDeadline)
 	}
 	active := 0
 	for _, other := range l.jobs {
-		c := ChildFromBatch(other)
+		c := spec.ChildFromBatch(other)
 		known := c.Triggered && l.now.Sub(c.Created) > l.lag+time.Second // the cache shows it by now
-		if other.Name != j.Name && (!c.Due.IsZero() || known) && !c.finished() {
+		if other.Name != j.Name && (!c.Due.IsZero() || known) && !c.Finished() {
 			active++
 		}
 	}
-	limit := map[Concurrency]int{Allow: 1 << 30, Forbid: 0, Replace: 0, Enqueue: rules.maxActive - 1}[rules.concurrency]
+	limit := map[spec.Concurrency]int{spec.Allow: 1 << 30, spec.Forbid: 0, spec.Replace: 0, spec.Enqueue: rules.MaxActive - 1}[rules.Concurrency]
 	if active > limit {
-		l.t.Errorf("%v: %s is created beside %d active Jobs under %s", l.now, j.Name, active, rules.concurrency)
+		l.t.Errorf("%v: %s is created beside %d active Jobs under %s", l.now, j.Name, active, rules.Concurrency)
 	}
 }
 
@@ -357,13 +359,13 @@ func (l *randomRun) checkSync(o Observed, p Plan, a Accounting) {
 	failed := l.lost
 	l.lost = false
 	c := o.CronJob
-	if c.Spec.Suspend || c.Deleting || o.Rules.schedule == nil {
+	if c.Spec.Suspend || c.Deleting || o.Rules.Schedule == nil {
 		return
 	}
 	if a.Wake.IsZero() {
 		l.t.Errorf("%v: nothing will wake this CronJob; %v", l.now, p.Because)
 	}
-	edited := o.Memory.rules != nil && o.Memory.rules.key != o.Rules.key // holds past scheduled times back until the next decision
+	edited := o.Memory.rules != nil && o.Memory.rules.Key != o.Rules.Key // holds past scheduled times back until the next decision
 	if failed || edited || len(p.Check) > 0 || l.lag > 0 || l.ctl == nil || l.ctl.cron.ResourceVersion != l.cron.ResourceVersion {
 		return
 	}
@@ -372,16 +374,16 @@ func (l *randomRun) checkSync(o Observed, p Plan, a Accounting) {
 	again.Memory = a.Memory
 	again.Children = nil
 	for _, j := range l.jobs {
-		again.Children = append(again.Children, ChildFromBatch(j))
-		planned := slices.ContainsFunc(p.Start, func(s Start) bool { return s.Name == j.Name })
-		seen := slices.ContainsFunc(o.Children, func(c Child) bool { return c.UID == j.UID })
+		again.Children = append(again.Children, spec.ChildFromBatch(j))
+		planned := slices.ContainsFunc(p.Start, func(s spec.Start) bool { return s.Name == j.Name })
+		seen := slices.ContainsFunc(o.Children, func(c spec.Child) bool { return c.UID == j.UID })
 		if !planned && !seen {
 			return // a watch event follows
 		}
 	}
 	for _, c := range o.Children {
 		planned := slices.ContainsFunc(slices.Concat(p.Prune, p.Replace), func(d Deletion) bool { return d.UID == c.UID })
-		if j := l.jobs[c.Name]; (j == nil || j.UID != c.UID || ChildFromBatch(j) != c) && !planned {
+		if j := l.jobs[c.Name]; (j == nil || j.UID != c.UID || spec.ChildFromBatch(j) != c) && !planned {
 			return // likewise
 		}
 	}
@@ -401,12 +403,12 @@ func (l *randomRun) checkEnd() {
 	l.edit("resumes", suspended(false))
 	l.forward(l.back + 2*time.Minute)
 	t := l.t
-	ledger, err := DecodeLedger(l.ctl.memory.ledger, l.cron.UID)
+	ledger, err := record.DecodeLedger(l.ctl.memory.ledger, l.cron.UID)
 	if err != nil {
 		t.Fatal(err)
 	}
-	shifted := l.now.Add(-l.ctl.rules.Offset())
-	l.periods[len(l.periods)-1].until = later(shifted, ledger.Until)
+	shifted := l.now.Add(-l.ctl.rules.Offset)
+	l.periods[len(l.periods)-1].until = spec.Later(shifted, ledger.Until)
 
 	var due []time.Time
 	for _, e := range l.periods {
@@ -421,21 +423,21 @@ func (l *randomRun) checkEnd() {
 		if i > 0 && !ledger.Ticks[i-1].Through.Before(tick.Due) {
 			t.Errorf("ledger out of order: %v", ledger.Ticks[i-1:i+1])
 		}
-		if tick.Outcome == Started && !l.names[tick.Job(l.cron.Name)] {
+		if tick.Outcome == record.Started && !l.names[tick.Job(l.cron.Name)] {
 			t.Errorf("%v is entered as started, and no Job was", tick.Due)
 		}
 	}
 	for _, j := range l.created {
-		c := ChildFromBatch(j)
+		c := spec.ChildFromBatch(j)
 		if c.Due.IsZero() {
 			continue
 		}
-		if !ledger.started(c.Due) {
-			t.Errorf("%s was created, and the ledger does not know: %+v", j.Name, ledger.find(c.Due))
+		if !ledger.Started(c.Due) {
+			t.Errorf("%s was created, and the ledger does not know: %+v", j.Name, ledger.Find(c.Due))
 		}
 	}
 	for _, at := range due {
-		if ledger.find(at) == nil && !l.approximate {
+		if ledger.Find(at) == nil && !l.approximate {
 			t.Errorf("due %v, and the ledger does not know", at)
 		}
 	}
@@ -467,10 +469,10 @@ func (l *randomRun) checkEnd() {
 	l.forward(5 * time.Hour) // the longest Job takes less
 	var done, dead int
 	for _, j := range l.jobs {
-		switch ChildFromBatch(j).Result {
-		case Complete:
+		switch spec.ChildFromBatch(j).Result {
+		case spec.Complete:
 			done++
-		case Failed:
+		case spec.Failed:
 			dead++
 		default: // still active
 		}

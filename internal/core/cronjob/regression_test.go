@@ -9,13 +9,15 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	batchv1 "k8s.io/api/batch/v1"
+
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 )
 
 // started returns the scheduled times for which Jobs were created, in order.
 func (w *world) started() []string {
 	var due []string
 	for _, j := range w.created {
-		due = append(due, short(ChildFromBatch(j).Due))
+		due = append(due, short(spec.ChildFromBatch(j).Due))
 	}
 	return due
 }
@@ -109,7 +111,7 @@ func TestEditedScheduleCanStartAPastTime(t *testing.T) {
 		w.wantHistory("05-16 11:30:00; started; cj-28597650; late 1h2m0s; took 10s; caught up late")
 	})
 	t.Run("not under future-only", func(t *testing.T) {
-		w := setUp(t, annotated(AnnotationOnEdit, "future-only"))
+		w := setUp(t, annotated(spec.AnnotationOnEdit, "future-only"))
 		w.kill()
 		w.start() // the edit is stored
 		w.until(at("2024-05-17 11:30:00"))
@@ -184,7 +186,7 @@ func TestDSTRulesForAdjacentSchedules(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			options := []option{inZone(tc.zone)}
 			if tc.dst != "" {
-				options = append(options, annotated(AnnotationDST, tc.dst))
+				options = append(options, annotated(spec.AnnotationDST, tc.dst))
 			}
 			w := newWorld(t, at(tc.from), newCronJob(tc.schedule, options...))
 			w.start()
@@ -193,7 +195,7 @@ func TestDSTRulesForAdjacentSchedules(t *testing.T) {
 		})
 	}
 	for _, from := range []string{"2023-10-28 12:30:00", "2024-03-30 12:30:00"} {
-		w := newWorld(t, at(from), newCronJob("0 * * * *", inZone("Europe/Berlin"), annotated(AnnotationDST, "once")))
+		w := newWorld(t, at(from), newCronJob("0 * * * *", inZone("Europe/Berlin"), annotated(spec.AnnotationDST, "once")))
 		w.start()
 		w.forward(24 * time.Hour)
 		if n := len(w.created); n != 24 {
@@ -256,7 +258,7 @@ func TestAResumedScheduleRunsAgain(t *testing.T) {
 		)
 	})
 	t.Run("at the next minute, under future-only", func(t *testing.T) {
-		w := setUp(t, annotated(AnnotationOnEdit, "future-only"))
+		w := setUp(t, annotated(spec.AnnotationOnEdit, "future-only"))
 		w.wantStarted()
 		w.forward(time.Minute)
 		w.wantStarted("05-16 13:01:00")

@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	batchv1 "k8s.io/api/batch/v1"
 
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/core/schedule"
 )
 
@@ -17,9 +18,9 @@ import (
 type parsedRules struct {
 	DST         schedule.DST
 	Offset      time.Duration
-	Concurrency Concurrency
+	Concurrency spec.Concurrency
 	MaxActive   int
-	CatchUp     CatchUp
+	CatchUp     spec.CatchUp
 	Limit       int
 	FutureOnly  bool
 	Bad         []string
@@ -27,7 +28,7 @@ type parsedRules struct {
 
 func TestAnnotationParsing(t *testing.T) {
 	plain := func(change func(*parsedRules)) parsedRules {
-		r := parsedRules{Concurrency: Allow, MaxActive: 1, CatchUp: CatchUpLatest, Limit: 100}
+		r := parsedRules{Concurrency: spec.Allow, MaxActive: 1, CatchUp: spec.CatchUpLatest, Limit: 100}
 		change(&r)
 		return r
 	}
@@ -36,68 +37,68 @@ func TestAnnotationParsing(t *testing.T) {
 		want parsedRules
 	}{
 		"none: as upstream": {newCronJob(hourly), plain(func(*parsedRules) {})},
-		"dst":               {newCronJob(hourly, annotated(AnnotationDST, "both")), plain(func(r *parsedRules) { r.DST = schedule.Both })},
-		"dst upstream":      {newCronJob(hourly, annotated(AnnotationDST, "upstream")), plain(func(*parsedRules) {})},
-		"dst unknown": {newCronJob(hourly, annotated(AnnotationDST, "Once")), plain(func(r *parsedRules) {
+		"dst":               {newCronJob(hourly, annotated(spec.AnnotationDST, "both")), plain(func(r *parsedRules) { r.DST = schedule.Both })},
+		"dst upstream":      {newCronJob(hourly, annotated(spec.AnnotationDST, "upstream")), plain(func(*parsedRules) {})},
+		"dst unknown": {newCronJob(hourly, annotated(spec.AnnotationDST, "Once")), plain(func(r *parsedRules) {
 			r.Bad = []string{`annotation drover.dev/dst is ignored: unknown value "Once": use upstream, once, skip or both`}
 		})},
-		"catch-up all with a limit": {newCronJob(hourly, annotated(AnnotationCatchUp, "all", AnnotationCatchUpLimit, "7")), plain(func(r *parsedRules) {
-			r.CatchUp, r.Limit = CatchUpAll, 7
+		"catch-up all with a limit": {newCronJob(hourly, annotated(spec.AnnotationCatchUp, "all", spec.AnnotationCatchUpLimit, "7")), plain(func(r *parsedRules) {
+			r.CatchUp, r.Limit = spec.CatchUpAll, 7
 		})},
-		"catch-up none": {newCronJob(hourly, annotated(AnnotationCatchUp, "none")), plain(func(r *parsedRules) { r.CatchUp = CatchUpNone })},
-		"catch-up unknown": {newCronJob(hourly, annotated(AnnotationCatchUp, "some")), plain(func(r *parsedRules) {
+		"catch-up none": {newCronJob(hourly, annotated(spec.AnnotationCatchUp, "none")), plain(func(r *parsedRules) { r.CatchUp = spec.CatchUpNone })},
+		"catch-up unknown": {newCronJob(hourly, annotated(spec.AnnotationCatchUp, "some")), plain(func(r *parsedRules) {
 			r.Bad = []string{`annotation drover.dev/catch-up is ignored: unknown value "some": use latest, none or all`}
 		})},
-		"a limit of nothing to catch up": {newCronJob(hourly, annotated(AnnotationCatchUpLimit, "7")), plain(func(r *parsedRules) {
+		"a limit of nothing to catch up": {newCronJob(hourly, annotated(spec.AnnotationCatchUpLimit, "7")), plain(func(r *parsedRules) {
 			r.Bad = []string{"annotation drover.dev/catch-up-limit is ignored: it needs the annotation drover.dev/catch-up with the value all, or drover.dev/concurrency with the value Enqueue"}
 		})},
-		"a limit beyond bounds": {newCronJob(hourly, annotated(AnnotationCatchUp, "all", AnnotationCatchUpLimit, "10001")), plain(func(r *parsedRules) {
-			r.CatchUp = CatchUpAll
+		"a limit beyond bounds": {newCronJob(hourly, annotated(spec.AnnotationCatchUp, "all", spec.AnnotationCatchUpLimit, "10001")), plain(func(r *parsedRules) {
+			r.CatchUp = spec.CatchUpAll
 			r.Bad = []string{`annotation drover.dev/catch-up-limit is ignored: "10001" is not an integer from 1 to 10000`}
 		})},
-		"spread": {newCronJob(hourly, annotated(AnnotationSpread, "10m")), plain(func(r *parsedRules) { r.Offset = 118 * time.Second })},
-		"spread that is no duration": {newCronJob(hourly, annotated(AnnotationSpread, "10")), plain(func(r *parsedRules) {
+		"spread": {newCronJob(hourly, annotated(spec.AnnotationSpread, "10m")), plain(func(r *parsedRules) { r.Offset = 118 * time.Second })},
+		"spread that is no duration": {newCronJob(hourly, annotated(spec.AnnotationSpread, "10")), plain(func(r *parsedRules) {
 			r.Bad = []string{`annotation drover.dev/spread is ignored: "10" is not a duration such as 90s, 10m or 1h30m`}
 		})},
-		"spread beyond bounds": {newCronJob(hourly, annotated(AnnotationSpread, "25h")), plain(func(r *parsedRules) {
+		"spread beyond bounds": {newCronJob(hourly, annotated(spec.AnnotationSpread, "25h")), plain(func(r *parsedRules) {
 			r.Bad = []string{"annotation drover.dev/spread is ignored: 25h is out of range: use 1s to 24h"}
 		})},
-		"on-edit": {newCronJob(hourly, annotated(AnnotationOnEdit, "future-only")), plain(func(r *parsedRules) { r.FutureOnly = true })},
-		"on-edit unknown": {newCronJob(hourly, annotated(AnnotationOnEdit, "")), plain(func(r *parsedRules) {
+		"on-edit": {newCronJob(hourly, annotated(spec.AnnotationOnEdit, "future-only")), plain(func(r *parsedRules) { r.FutureOnly = true })},
+		"on-edit unknown": {newCronJob(hourly, annotated(spec.AnnotationOnEdit, "")), plain(func(r *parsedRules) {
 			r.Bad = []string{`annotation drover.dev/on-edit is ignored: unknown value "": use future-only or upstream`}
 		})},
-		"Enqueue": {newCronJob(hourly, annotated(AnnotationConcurrency, "Enqueue", AnnotationMaxActive, "3", AnnotationCatchUpLimit, "5")), plain(func(r *parsedRules) {
-			r.Concurrency, r.MaxActive, r.Limit = Enqueue, 3, 5
+		"Enqueue": {newCronJob(hourly, annotated(spec.AnnotationConcurrency, "Enqueue", spec.AnnotationMaxActive, "3", spec.AnnotationCatchUpLimit, "5")), plain(func(r *parsedRules) {
+			r.Concurrency, r.MaxActive, r.Limit = spec.Enqueue, 3, 5
 		})},
-		"Enqueue beside Forbid": {newCronJob(hourly, policy(batchv1.ForbidConcurrent), annotated(AnnotationConcurrency, "Enqueue")), plain(func(r *parsedRules) {
-			r.Concurrency = Enqueue
+		"Enqueue beside Forbid": {newCronJob(hourly, policy(batchv1.ForbidConcurrent), annotated(spec.AnnotationConcurrency, "Enqueue")), plain(func(r *parsedRules) {
+			r.Concurrency = spec.Enqueue
 		})},
-		"Enqueue against Replace": {newCronJob(hourly, policy(batchv1.ReplaceConcurrent), annotated(AnnotationConcurrency, "Enqueue", AnnotationMaxActive, "2")), plain(func(r *parsedRules) {
-			r.Concurrency = Replace
+		"Enqueue against Replace": {newCronJob(hourly, policy(batchv1.ReplaceConcurrent), annotated(spec.AnnotationConcurrency, "Enqueue", spec.AnnotationMaxActive, "2")), plain(func(r *parsedRules) {
+			r.Concurrency = spec.Replace
 			r.Bad = []string{
 				"annotation drover.dev/concurrency is ignored: Enqueue conflicts with spec.concurrencyPolicy Replace: remove one of them",
 				"annotation drover.dev/max-active is ignored: it needs the annotation drover.dev/concurrency with the value Enqueue",
 			}
 		})},
-		"another policy as annotation": {newCronJob(hourly, annotated(AnnotationConcurrency, "Forbid")), plain(func(r *parsedRules) {
+		"another policy as annotation": {newCronJob(hourly, annotated(spec.AnnotationConcurrency, "Forbid")), plain(func(r *parsedRules) {
 			r.Bad = []string{`annotation drover.dev/concurrency is ignored: unknown value "Forbid": use Enqueue; other policies belong in spec.concurrencyPolicy`}
 		})},
 		"an annotation for its Jobs": {newCronJob(hourly, annotated("drover.dev/start-timeout", "5m")), plain(func(r *parsedRules) {
 			r.Bad = []string{"annotation drover.dev/start-timeout is ignored: CronJobs have no such annotation; Job annotations belong in spec.jobTemplate.metadata.annotations"}
 		})},
-		"max-active of nothing": {newCronJob(hourly, annotated(AnnotationConcurrency, "Enqueue", AnnotationMaxActive, "0")), plain(func(r *parsedRules) {
-			r.Concurrency = Enqueue
+		"max-active of nothing": {newCronJob(hourly, annotated(spec.AnnotationConcurrency, "Enqueue", spec.AnnotationMaxActive, "0")), plain(func(r *parsedRules) {
+			r.Concurrency = spec.Enqueue
 			r.Bad = []string{`annotation drover.dev/max-active is ignored: "0" is not an integer from 1 to 2147483647`}
 		})},
-		"a queue for a schedule of seconds": {newCronJob("@every 10s", annotated(AnnotationConcurrency, "Enqueue")), plain(func(r *parsedRules) {
+		"a queue for a schedule of seconds": {newCronJob("@every 10s", annotated(spec.AnnotationConcurrency, "Enqueue")), plain(func(r *parsedRules) {
 			r.Bad = []string{`annotations drover.dev/catch-up and drover.dev/concurrency are ignored: the schedule "@every 10s" fires more than once a minute, and only one Job a minute can be started: use @every 1m or more`}
 		})},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := Read(FromBatch(tc.cron), time.LoadLocation, time.UTC)
-			got := parsedRules{Offset: r.Offset(), Concurrency: r.concurrency, MaxActive: r.maxActive, CatchUp: r.catchUp, Limit: r.limit, FutureOnly: r.futureOnly}
-			got.DST = r.dst
-			for _, err := range r.annotationErrs {
+			r := Read(spec.FromBatch(tc.cron), time.LoadLocation, time.UTC)
+			got := parsedRules{Offset: r.Offset, Concurrency: r.Concurrency, MaxActive: r.MaxActive, CatchUp: r.CatchUp, Limit: r.CatchUpLimit, FutureOnly: r.FutureOnly}
+			got.DST = r.DST
+			for _, err := range r.AnnotationErrs {
 				got.Bad = append(got.Bad, err.Error())
 			}
 			if diff := cmp.Diff(tc.want, got); diff != "" {
@@ -126,11 +127,11 @@ func TestScheduleTimeZone(t *testing.T) {
 		"both: the schedule's zone, reported in timeZone": {newCronJob("CRON_TZ=UTC 0 20 * * *", inZone("Asia/Tokyo")), "07-01 20:00:00", "2024-07-02T05:00:00+09:00"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := FromBatch(tc.cron)
+			c := spec.FromBatch(tc.cron)
 			r := Read(c, time.LoadLocation, berlin)
-			due := r.Schedule().Next(summer)
-			start := Start{Name: JobName(c.Name, due), Due: due.In(r.zone)}
-			stamp := JobFor(tc.cron, start).Annotations[batchv1.CronJobScheduledTimestampAnnotation]
+			due := r.Schedule.Next(summer)
+			start := spec.Start{Name: spec.JobName(c.Name, due), Due: due.In(r.Zone)}
+			stamp := spec.JobFor(tc.cron, start).Annotations[batchv1.CronJobScheduledTimestampAnnotation]
 			if short(due) != tc.next || stamp != tc.timestamp {
 				t.Errorf("got %s, %s", short(due), stamp)
 			}
@@ -139,8 +140,8 @@ func TestScheduleTimeZone(t *testing.T) {
 }
 
 func TestAnObserverDoesNotClaimToHoldRuns(t *testing.T) {
-	c := FromBatch(newCronJob(hourly, annotated("drover.dev/afer", "cronjob/a")))
-	for role, want := range map[Role]bool{Sole: true, Observer: false} {
+	c := spec.FromBatch(newCronJob(hourly, annotated("drover.dev/afer", "cronjob/a")))
+	for role, want := range map[spec.Role]bool{spec.Sole: true, spec.Observer: false} {
 		problems := ReadAs(role, c, time.LoadLocation, time.UTC).Problems()
 		if len(problems) != 1 || strings.Contains(problems[0].Error(), "no run starts") != want {
 			t.Errorf("role %v: %v", role, problems)

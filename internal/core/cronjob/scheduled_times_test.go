@@ -8,6 +8,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 )
 
 // T is Thursday, 2016-05-19 10:00.
@@ -52,7 +54,7 @@ func TestLatestAndNextScheduledTime(t *testing.T) {
 			if tc.deadline != 0 {
 				deadline(tc.deadline)(cron)
 			}
-			o := Observed{CronJob: FromBatch(cron), Now: T.Add(tc.now), Options: DefaultOptions()}
+			o := Observed{CronJob: spec.FromBatch(cron), Now: T.Add(tc.now), Options: DefaultOptions()}
 			o.Rules = Read(o.CronJob, time.LoadLocation, time.UTC)
 			d := begin(o)
 			d.syncActive()

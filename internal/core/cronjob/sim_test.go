@@ -19,6 +19,10 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
+	"github.com/drover-dev/drover/internal/core/cronjob/view"
 )
 
 // world simulates an API server with one CronJob and its Jobs, a minimal controller, and a clock. Events are queued by time, so
@@ -62,7 +66,7 @@ type controller struct {
 	cron    *batchv1.CronJob // newest version known
 	jobs    map[string]*batchv1.Job
 	memory  Memory
-	rules   *Rules
+	rules   *spec.Rules
 	awake   time.Time
 	wake    time.Time // of the current timer
 	writeAt time.Time
@@ -198,20 +202,20 @@ func (w *world) kill() {
 }
 
 func (w *world) read() {
-	w.ctl.rules = Read(FromBatch(w.ctl.cron), time.LoadLocation, time.UTC)
+	w.ctl.rules = Read(spec.FromBatch(w.ctl.cron), time.LoadLocation, time.UTC)
 }
 
 func (w *world) observe() Observed {
 	c := w.ctl
 	o := Observed{
-		CronJob: FromBatch(c.cron), Rules: c.rules, Memory: c.memory, Now: w.now, Awake: c.awake, Options: DefaultOptions(),
+		CronJob: spec.FromBatch(c.cron), Rules: c.rules, Memory: c.memory, Now: w.now, Awake: c.awake, Options: DefaultOptions(),
 	}
 	if w.ledgerSize > 0 {
 		o.Options.LedgerSize = w.ledgerSize
 	}
 	for _, j := range c.jobs {
 		if ref := metav1.GetControllerOfNoCopy(j); ref != nil && ref.UID == c.cron.UID {
-			o.Children = append(o.Children, ChildFromBatch(j))
+			o.Children = append(o.Children, spec.ChildFromBatch(j))
 		}
 	}
 	return o
@@ -248,7 +252,7 @@ func (w *world) sync() {
 func (w *world) planWrite() {
 	ctl := w.ctl
 	var at time.Time
-	switch ctl.memory.Record(FromBatch(ctl.cron), DefaultOptions()).Urgency {
+	switch ctl.memory.Record(spec.FromBatch(ctl.cron), DefaultOptions()).Urgency {
 	case Nothing:
 		return
 	case Eventually:
@@ -271,7 +275,7 @@ func (w *world) planWrite() {
 // write stores the record with the newest version known.
 func (w *world) write() {
 	ctl := w.ctl
-	r := ctl.memory.Record(FromBatch(ctl.cron), DefaultOptions())
+	r := ctl.memory.Record(spec.FromBatch(ctl.cron), DefaultOptions())
 	if r.Urgency == Nothing {
 		return
 	}
@@ -292,7 +296,7 @@ func (w *world) write() {
 	next := w.cron.DeepCopy()
 	next.Status = r.Status.ToBatch()
 	if r.Ledger != "" {
-		metav1.SetMetaDataAnnotation(&next.ObjectMeta, LedgerAnnotation, r.Ledger)
+		metav1.SetMetaDataAnnotation(&next.ObjectMeta, spec.LedgerAnnotation, r.Ledger)
 	}
 	w.logf("PUT status: %s", describe(next.Status))
 	w.store(next)
@@ -435,17 +439,17 @@ func (w *world) deleteJob(del Deletion) error {
 	return err
 }
 
-func (w *world) createJob(s Start) StartOutcome {
+func (w *world) createJob(s spec.Start) StartOutcome {
 	err, carriedOut := w.request("POST " + s.Name)
 	if err != nil && !carriedOut {
 		return StartOutcome{Err: err, At: w.now}
 	}
 	if old := w.jobs[s.Name]; old != nil {
 		w.logf("POST %s: it exists", s.Name)
-		child := ChildFromBatch(old)
+		child := spec.ChildFromBatch(old)
 		return StartOutcome{Err: apierrors.NewAlreadyExists(resource, s.Name), Job: &child, At: w.now}
 	}
-	job := JobFor(w.ctl.cron, s).DeepCopy()
+	job := spec.JobFor(w.ctl.cron, s).DeepCopy()
 	w.serial++
 	job.UID = types.UID(fmt.Sprintf("job-%d", w.serial))
 	job.CreationTimestamp = metav1.NewTime(w.now.Truncate(time.Second))
@@ -462,7 +466,7 @@ func (w *world) createJob(s Start) StartOutcome {
 	if err != nil {
 		return StartOutcome{Err: err, At: w.now}
 	}
-	child := ChildFromBatch(job)
+	child := spec.ChildFromBatch(job)
 	return StartOutcome{Job: &child, At: w.now}
 }
 
@@ -491,10 +495,10 @@ func (w *world) remove(name string) {
 
 // logHistory logs the run history as a command prints it.
 func (w *world) logHistory() {
-	c := FromBatch(w.cron)
+	c := spec.FromBatch(w.cron)
 	o := Observed{CronJob: c, Rules: Read(c, time.LoadLocation, time.UTC), Now: w.now, Options: DefaultOptions()}
 	for _, j := range w.jobs {
-		o.Children = append(o.Children, ChildFromBatch(j))
+		o.Children = append(o.Children, spec.ChildFromBatch(j))
 	}
 	w.log = append(w.log, "history:")
 	for _, t := range History(o) {
@@ -502,16 +506,16 @@ func (w *world) logHistory() {
 	}
 }
 
-func row(cronJob string, t Tick) string {
+func row(cronJob string, t record.Tick) string {
 	due := t.Due.UTC().Format("01-02 15:04:05")
 	if t.Count > 1 {
 		due += fmt.Sprintf(" … %s (%d times)", t.Through.UTC().Format("01-02 15:04:05"), t.Count)
 	}
 	cells := []string{due, t.String()}
-	if t.Outcome == Started {
+	if t.Outcome == record.Started {
 		cells = append(cells, t.Job(cronJob), "late "+t.Late.String(), "took "+t.Took.String())
 	}
-	if why := t.Why(); why != "" {
+	if why := view.Why(t); why != "" {
 		cells = append(cells, why)
 	}
 	return strings.Join(cells, "; ")

@@ -6,6 +6,9 @@ import (
 	"time"
 
 	"github.com/dustin/go-humanize/english"
+
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 )
 
 // start plans the Jobs to create now.
@@ -15,23 +18,23 @@ func (d *decision) start() {
 		return
 	}
 	if d.now.Before(d.ledger.Until) && !d.isSetBack() {
-		d.because("the clock is behind: all runs through %s were already handled", formatTime(d.ledger.Until))
-		d.wake(d.ledger.Until.Add(d.r.offset))
+		d.because("the clock is behind: all runs through %s were already handled", spec.FormatTime(d.ledger.Until))
+		d.wake(d.ledger.Until.Add(d.r.Offset))
 		return
 	}
 	if due = d.passGate(due); len(due) == 0 {
 		return
 	}
 	if due[0].Equal(d.m.failedDue) && d.o.Now.Before(d.m.retryAt) {
-		d.because("starting the run of %s failed: retrying at %s", formatTime(due[0]), formatTime(d.m.retryAt))
+		d.because("starting the run of %s failed: retrying at %s", spec.FormatTime(due[0]), spec.FormatTime(d.m.retryAt))
 		d.wake(d.m.retryAt)
 		return
 	}
-	if d.r.concurrency != Allow && !due[0].Equal(d.m.failedDue) && d.o.Now.Before(d.m.uncertainUntil) {
+	if d.r.Concurrency != spec.Allow && !due[0].Equal(d.m.failedDue) && d.o.Now.Before(d.m.uncertainUntil) {
 		// The previous start may have created its Job despite the error.
 		//
 		// Differs: upstream may start a second one under Forbid.
-		d.because("the outcome of the start for %s is not known yet", formatTime(d.m.failedDue))
+		d.because("the outcome of the start for %s is not known yet", spec.FormatTime(d.m.failedDue))
 		d.wake(d.m.uncertainUntil)
 		return
 	}
@@ -40,18 +43,18 @@ func (d *decision) start() {
 		d.block(due[0])
 		return
 	}
-	if d.r.concurrency == Replace && !d.replace() {
+	if d.r.Concurrency == spec.Replace && !d.replace() {
 		return
 	}
 	n := min(freeSlots, len(due), d.o.Options.MaxStarts)
 	for _, at := range due[:n] {
-		start := Start{Name: JobName(d.o.CronJob.Name, at), Due: at.In(d.r.zone)}
-		if d.r.runEnv {
+		start := spec.Start{Name: spec.JobName(d.o.CronJob.Name, at), Due: at.In(d.r.Zone)}
+		if d.r.RunEnv {
 			g, self := d.pipeline()
-			start.Date = g.runDate(self, at)
+			start.Date = g.RunDate(self, at)
 		}
 		d.plan.Start = append(d.plan.Start, start)
-		d.because("%s is due", formatTime(at))
+		d.because("%s is due", spec.FormatTime(at))
 	}
 	if n < freeSlots && n < len(due) {
 		d.wake(d.o.Now) // for the remaining ones
@@ -61,14 +64,14 @@ func (d *decision) start() {
 // freeSlots returns how many Jobs the concurrency policy lets start now.
 func (d *decision) freeSlots() int {
 	active := len(d.status.Active)
-	switch d.r.concurrency {
-	case Forbid:
+	switch d.r.Concurrency {
+	case spec.Forbid:
 		return 1 - active
-	case Enqueue:
-		return d.r.maxActive - active
+	case spec.Enqueue:
+		return d.r.MaxActive - active
 	default: // Allow, and Replace, which makes room
 	}
-	return d.r.limit
+	return d.r.CatchUpLimit
 }
 
 // replace plans to delete every active Job. It returns false if one of them must be stored first.
@@ -102,33 +105,28 @@ func (d *decision) block(due time.Time) {
 	if len(d.status.Active) > 0 {
 		name = d.status.Active[0].Name
 	}
-	d.because("%s is due, and %s is still active", formatTime(due), name)
-	if d.r.queues() {
-		if d.r.concurrency == Forbid && d.ledger.Until.After(d.recordedUntil) {
+	d.because("%s is due, and %s is still active", spec.FormatTime(due), name)
+	if d.r.Queues() {
+		if d.r.Concurrency == spec.Forbid && d.ledger.Until.After(d.recordedUntil) {
 			d.emit(AlreadyActive)
 		}
 		return
 	}
-	entry := d.ledger.find(due)
-	if entry == nil || !entry.blocked() {
+	entry := d.ledger.Find(due)
+	if entry == nil || !entry.IsBlocked() {
 		d.emit(AlreadyActive)
 	}
-	outcome := Waiting
-	if d.r.catchUp == CatchUpNone {
-		outcome = SkippedActive
+	outcome := record.Waiting
+	if d.r.CatchUp == spec.CatchUpNone {
+		outcome = record.SkippedActive
 	}
-	d.ledger.set(d.r.schedule, Tick{Due: due, Outcome: outcome, Detail: name})
-}
-
-// blocked reports whether t is waiting for an active Job.
-func (t *Tick) blocked() bool {
-	return t.Outcome == Waiting && t.Detail != "" && !t.WaitsForDependency()
+	d.ledger.Set(d.r.Schedule, record.Tick{Due: due, Outcome: outcome, Detail: name})
 }
 
 // candidates returns the scheduled times that may start, oldest first, and at most MaxStarts+1.
 func (d *decision) candidates() []time.Time {
 	switch {
-	case d.r.queues():
+	case d.r.Queues():
 		d.boundQueue()
 		if d.justEdited {
 			return nil
@@ -146,38 +144,38 @@ func (d *decision) candidates() []time.Time {
 
 // latest returns the most recent scheduled time if it may be started, else the zero time.
 func (d *decision) latest() time.Time {
-	s := d.r.schedule
+	s := d.r.Schedule
 	run := d.sinceLastStart()
 	due := run.Last
 	if run.Count == 0 {
 		if d.anchor().After(d.now) {
-			d.because("the last start or the creation time is in the future: %s", formatTime(d.anchor()))
+			d.because("the last start or the creation time is in the future: %s", spec.FormatTime(d.anchor()))
 		}
 		return time.Time{}
 	}
-	entry, isNew := d.ledger.find(due), due.After(d.recordedUntil)
+	entry, isNew := d.ledger.Find(due), due.After(d.recordedUntil)
 	switch {
-	case entry != nil && entry.Outcome == Started, entry.isFinal():
+	case entry != nil && entry.Outcome == record.Started, entry.IsFinal():
 		return time.Time{}
 	case !due.After(d.ledger.Origin) && !s.Next(due).After(d.ledger.Origin):
 		return time.Time{} // under a spread, the next one is about to replace it
 	case d.sharesMinute(due):
 		if entry != nil {
-			d.ledger.set(s, Tick{Due: due, Outcome: SkippedMinute})
+			d.ledger.Set(s, record.Tick{Due: due, Outcome: record.SkippedMinute})
 		}
 		return time.Time{}
 	case d.isBeforeEdit(due):
-		d.because("%s was scheduled before the schedule was edited or resumed", formatTime(due))
+		d.because("%s was scheduled before the schedule was edited or resumed", spec.FormatTime(due))
 		return time.Time{}
-	case d.r.catchUp == CatchUpNone && !d.onTime(due, entry):
-		d.because("%s was missed, and is not caught up", formatTime(due))
+	case d.r.CatchUp == spec.CatchUpNone && !d.onTime(due, entry):
+		d.because("%s was missed, and is not caught up", spec.FormatTime(due))
 		return time.Time{}
 	}
 	if isNew && !d.r.HasStartConditions() && d.manyMissed(run.Count) { // skipped times do not move the anchor
 		d.emit(TooManyMissedTimes)
 	}
 	if d.tooLate(due) {
-		d.because("%s is past its starting deadline", formatTime(due))
+		d.because("%s is past its starting deadline", spec.FormatTime(due))
 		d.miss(due, entry, isNew)
 		return time.Time{}
 	}
@@ -189,18 +187,18 @@ func (d *decision) latest() time.Time {
 // Differs: upstream tries to create the Job again, and may then advance lastScheduleTime.
 func (d *decision) sharesMinute(due time.Time) bool {
 	last := d.status.LastSchedule
-	return !last.IsZero() && minute(due) == minute(last)
+	return !last.IsZero() && spec.Minute(due) == spec.Minute(last)
 }
 
 // onTime reports whether the controller was running at the scheduled time, and only a failed request has delayed the start.
-func (d *decision) onTime(due time.Time, entry *Tick) bool {
+func (d *decision) onTime(due time.Time, entry *record.Tick) bool {
 	if entry == nil {
 		return false
 	}
 	switch entry.Outcome {
-	case Waiting, FailedStart:
+	case record.Waiting, record.FailedStart:
 		return true
-	case MissedAway:
+	case record.MissedAway:
 		return !due.Before(d.awake().Add(-d.o.Options.Grace))
 	default:
 		return false
@@ -212,7 +210,7 @@ func (d *decision) onTime(due time.Time, entry *Tick) bool {
 // Differs: upstream estimates their number from the first two, which is wrong for irregular schedules.
 func (d *decision) manyMissed(count int) bool {
 	if deadline := d.o.CronJob.Spec.StartingDeadline; deadline != nil {
-		count -= d.r.schedule.Between(d.anchor(), d.now.Add(-*deadline)).Count
+		count -= d.r.Schedule.Between(d.anchor(), d.now.Add(-*deadline)).Count
 	}
 	return count > manyMissed
 }
@@ -236,27 +234,27 @@ func (d *decision) deadline() time.Time {
 // miss records a scheduled time that has exceeded its deadline, and emits MissSchedule once.
 //
 // Differs: upstream defines the event, but never selects a time that would cause it.
-func (d *decision) miss(due time.Time, entry *Tick, isNew bool) {
-	outcome := MissedDeadline
+func (d *decision) miss(due time.Time, entry *record.Tick, isNew bool) {
+	outcome := record.MissedDeadline
 	switch {
 	case entry == nil:
 		return // due before the schedule was edited
 	case entry.WaitsForDependency():
 		d.giveUp(entry)
 		return
-	case entry.blocked():
-		entry.Outcome = SkippedActive // AlreadyActive has reported it
+	case entry.IsBlocked():
+		entry.Outcome = record.SkippedActive // AlreadyActive has reported it
 		return
-	case entry.Outcome == MissedAway:
-		outcome = MissedAway
+	case entry.Outcome == record.MissedAway:
+		outcome = record.MissedAway
 		if !isNew {
 			return
 		}
-	case entry.Outcome != Waiting && entry.Outcome != FailedStart:
+	case entry.Outcome != record.Waiting && entry.Outcome != record.FailedStart:
 		return
 	}
 	d.emit(MissSchedule, due.UTC().Format(time.RFC1123Z))
-	d.ledger.set(d.r.schedule, Tick{Due: due, Outcome: outcome, Detail: entry.Detail})
+	d.ledger.Set(d.r.Schedule, record.Tick{Due: due, Outcome: outcome, Detail: entry.Detail})
 }
 
 // queue returns the first MaxStarts+1 queued times. The extra one shows that more remain.
@@ -270,46 +268,46 @@ func (d *decision) queue() []time.Time {
 		at := t.Due
 		for range min(t.Count, enough-len(due)) {
 			due = append(due, at)
-			if at = d.r.schedule.Next(at); at.IsZero() || at.After(t.Through) {
+			if at = d.r.Schedule.Next(at); at.IsZero() || at.After(t.Through) {
 				break // a stored count may be too high
 			}
 		}
 	}
 	if len(due) > 0 && d.sharesMinute(due[0]) {
-		d.ledger.set(d.r.schedule, Tick{Due: due[0], Outcome: SkippedMinute})
+		d.ledger.Set(d.r.Schedule, record.Tick{Due: due[0], Outcome: record.SkippedMinute})
 		due = due[1:]
 	}
 	return due
 }
 
 // waits reports whether an entry is queued: it is waiting, or its start failed and will be retried.
-func (d *decision) waits(t *Tick) bool {
-	return t.Outcome == Waiting || t.Outcome == FailedStart && t.Due.After(d.status.LastSchedule) && t.Due.After(d.ledger.Origin)
+func (d *decision) waits(t *record.Tick) bool {
+	return t.Outcome == record.Waiting || t.Outcome == record.FailedStart && t.Due.After(d.status.LastSchedule) && t.Due.After(d.ledger.Origin)
 }
 
 // boundQueue drops the waiting runs that are past their deadline, and the oldest beyond the catch-up limit.
 func (d *decision) boundQueue() {
-	l, s := &d.ledger, d.r.schedule
+	l, s := &d.ledger, d.r.Schedule
 	deadline := d.deadline()
 	var missed time.Time
 	for i := 0; i < len(l.Ticks); i++ {
 		if !d.waits(&l.Ticks[i]) || !l.Ticks[i].Due.Before(deadline) {
 			continue
 		}
-		l.cut(s, i, deadline.Add(-1))
+		l.Cut(s, i, deadline.Add(-1))
 		if l.Ticks[i].WaitsForDependency() {
 			d.giveUp(&l.Ticks[i])
 			continue
 		}
-		l.Ticks[i].Outcome = MissedDeadline
+		l.Ticks[i].Outcome = record.MissedDeadline
 		missed = l.Ticks[i].Through
 	}
 	if !missed.IsZero() {
-		d.because("%s and earlier queued runs are past their starting deadline", formatTime(missed))
+		d.because("%s and earlier queued runs are past their starting deadline", spec.FormatTime(missed))
 		d.emit(MissSchedule, missed.UTC().Format(time.RFC1123Z))
 	}
 
-	excess := -d.r.limit
+	excess := -d.r.CatchUpLimit
 	for i := range l.Ticks {
 		if d.waits(&l.Ticks[i]) {
 			excess += l.Ticks[i].Count
@@ -323,20 +321,20 @@ func (d *decision) boundQueue() {
 			continue
 		}
 		if keep := l.Ticks[i].Count - excess; keep > 0 {
-			if kept := s.Tail(l.Ticks[i].Due, l.Ticks[i].Through, min(keep, d.r.limit)); len(kept) > 0 {
-				l.cut(s, i, kept[0].Add(-1))
+			if kept := s.Tail(l.Ticks[i].Due, l.Ticks[i].Through, min(keep, d.r.CatchUpLimit)); len(kept) > 0 {
+				l.Cut(s, i, kept[0].Add(-1))
 			}
 		}
 		excess -= l.Ticks[i].Count
 		if l.Ticks[i].WaitsForDependency() {
 			l.Ticks[i].Detail = ""
 		}
-		l.Ticks[i].Outcome = SkippedLimit
+		l.Ticks[i].Outcome = record.SkippedLimit
 	}
 }
 
 // isSetBack reports whether a user has reset a lastScheduleTime that a wrong clock left in the future.
 func (d *decision) isSetBack() bool {
-	last := d.ledger.lastStart()
+	last := d.ledger.LastStart()
 	return last.After(d.now) && d.status.LastSchedule.Before(last)
 }

@@ -13,6 +13,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	batchv1 "k8s.io/api/batch/v1"
+
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 )
 
 var update = flag.Bool("update", false, "rewrite the golden files")
@@ -40,8 +42,8 @@ var stories = map[string]func(t *testing.T) *world{
 		return w
 	},
 	"runs longer than the interval under Enqueue": func(t *testing.T) *world {
-		w := newWorld(t, at("2024-05-16 10:17:00"), newCronJob("*/2 * * * *", annotated(AnnotationConcurrency, "Enqueue", AnnotationMaxActive, "2",
-			AnnotationCatchUpLimit, "3")))
+		w := newWorld(t, at("2024-05-16 10:17:00"), newCronJob("*/2 * * * *", annotated(spec.AnnotationConcurrency, "Enqueue", spec.AnnotationMaxActive, "2",
+			spec.AnnotationCatchUpLimit, "3")))
 		w.run = lasting(1000 * time.Second)
 		w.start()
 		w.forward(20 * time.Minute)
@@ -53,12 +55,12 @@ var stories = map[string]func(t *testing.T) *world{
 		return w
 	},
 	"an outage, and all are caught up in order": func(t *testing.T) *world {
-		w := newWorld(t, at("2024-05-16 10:00:30"), newCronJob("*/10 * * * *", policy(batchv1.ForbidConcurrent), annotated(AnnotationCatchUp, "all")))
+		w := newWorld(t, at("2024-05-16 10:00:30"), newCronJob("*/10 * * * *", policy(batchv1.ForbidConcurrent), annotated(spec.AnnotationCatchUp, "all")))
 		w.outage(42 * time.Minute)
 		return w
 	},
 	"an outage, and none is caught up": func(t *testing.T) *world {
-		w := newWorld(t, at("2024-05-16 10:00:30"), newCronJob("*/10 * * * *", annotated(AnnotationCatchUp, "none")))
+		w := newWorld(t, at("2024-05-16 10:00:30"), newCronJob("*/10 * * * *", annotated(spec.AnnotationCatchUp, "none")))
 		w.outage(42 * time.Minute)
 		return w
 	},
@@ -71,7 +73,7 @@ var stories = map[string]func(t *testing.T) *world{
 		return w
 	},
 	"a place in a spread window": func(t *testing.T) *world {
-		w := newWorld(t, at("2024-05-16 10:00:30"), newCronJob("*/10 * * * *", annotated(AnnotationSpread, "10m")))
+		w := newWorld(t, at("2024-05-16 10:00:30"), newCronJob("*/10 * * * *", annotated(spec.AnnotationSpread, "10m")))
 		w.start()
 		w.forward(30 * time.Minute)
 		return w
@@ -162,7 +164,7 @@ var stories = map[string]func(t *testing.T) *world{
 		return w
 	},
 	"invalid annotations": func(t *testing.T) *world {
-		w := newWorld(t, at("2024-05-16 10:00:30"), newCronJob("*/10 * * * *", annotated(AnnotationDST, "never", AnnotationSpread, "ten minutes")))
+		w := newWorld(t, at("2024-05-16 10:00:30"), newCronJob("*/10 * * * *", annotated(spec.AnnotationDST, "never", spec.AnnotationSpread, "ten minutes")))
 		w.start()
 		w.forward(11 * time.Minute)
 		return w

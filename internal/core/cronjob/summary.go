@@ -5,6 +5,9 @@ package cronjob
 import (
 	"slices"
 	"time"
+
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 )
 
 // Summary holds the times that monitoring needs of a CronJob. A zero time means none.
@@ -22,30 +25,30 @@ func Summarize(o Observed) Summary {
 	return summarize(o, d.status, &d.ledger)
 }
 
-func summarize(o Observed, status Status, l *Ledger) Summary {
+func summarize(o Observed, status spec.Status, l *record.Ledger) Summary {
 	c, r := o.CronJob, o.Rules
-	s := Summary{LastSuccess: status.LastSuccess, LastMissed: l.losses(r).lastMissed}
+	s := Summary{LastSuccess: status.LastSuccess, LastMissed: l.Losses(r).LastMissed}
 	for i := range o.Children {
-		if job := &o.Children[i]; job.Result == Failed && !job.Repeat {
-			s.LastFailure = later(s.LastFailure, job.Ended)
+		if job := &o.Children[i]; job.Result == spec.Failed && !job.Repeat {
+			s.LastFailure = spec.Later(s.LastFailure, job.Ended)
 		}
 	}
 	var next time.Time
-	held := slices.ContainsFunc(l.Ticks, Tick.WaitsForDependency)
+	held := slices.ContainsFunc(l.Ticks, record.Tick.WaitsForDependency)
 	pruned := s.LastFailure.IsZero() // the ledger is less exact than a Job
 	for i := range l.Ticks {
 		t := &l.Ticks[i]
-		if pruned && t.Result == Failed {
-			s.LastFailure = later(s.LastFailure, t.Due.Add(r.offset+t.Late+t.Took).Truncate(time.Second))
+		if pruned && t.Result == spec.Failed {
+			s.LastFailure = spec.Later(s.LastFailure, t.Due.Add(r.Offset+t.Late+t.Took).Truncate(time.Second))
 		}
-		if next.IsZero() && !held && (t.Outcome == Waiting || t.Outcome == causeUnknown && t.Through.Equal(l.Until) || l.retried(t, r) > 0) {
+		if next.IsZero() && !held && (t.Outcome == record.Waiting || t.Outcome == record.NotStarted && t.Through.Equal(l.Until) || l.Retried(t, r) > 0) {
 			next = t.Through
-			if r.queues() {
+			if r.Queues() {
 				next = t.Due
 			}
 		}
 	}
-	if c.Spec.Suspend || c.Deleting || r.schedule == nil || r.zoneErr != nil {
+	if c.Spec.Suspend || c.Deleting || r.Schedule == nil || r.ZoneErr != nil {
 		return s
 	}
 	if next.IsZero() {
@@ -53,49 +56,10 @@ func summarize(o Observed, status Status, l *Ledger) Summary {
 		if from.IsZero() {
 			from = c.Created
 		}
-		next = r.FirstNotSkipped(r.schedule.Next(later(from, r.schedule.Between(from, l.Until).Last)))
+		next = r.FirstNotSkipped(r.Schedule.Next(spec.Later(from, r.Schedule.Between(from, l.Until).Last)))
 	}
 	if !next.IsZero() {
-		s.NextRun = next.Add(r.offset)
+		s.NextRun = next.Add(r.Offset)
 	}
 	return s
-}
-
-// losses counts the scheduled times of a ledger that will not run, other than through a suspension or an edit.
-type losses struct {
-	missed, skipped int
-	lastMissed      time.Time
-}
-
-func (l *Ledger) losses(r *Rules) losses {
-	var sum losses
-	for i := range l.Ticks {
-		switch t := &l.Ticks[i]; t.Outcome {
-		case SkippedActive, SkippedLimit, SkippedDependency:
-			sum.skipped += t.Count
-		case MissedAway, MissedDeadline, MissedLate, FailedStart:
-			retried := l.retried(t, r)
-			sum.missed += t.Count - retried
-			if retried == 0 {
-				sum.lastMissed = t.Through
-			} else if retried < t.Count && r.schedule != nil {
-				sum.lastMissed = later(t.Due, r.schedule.Between(t.Due, t.Through.Add(-1)).Last)
-			}
-		default:
-		}
-	}
-	return sum
-}
-
-// retried returns how many scheduled times of t failed to start and are still being retried.
-func (l *Ledger) retried(t *Tick, r *Rules) int {
-	switch {
-	case t.Outcome != FailedStart:
-		return 0
-	case r.queues() && t.Due.After(l.lastStart()) && t.Due.After(l.Origin):
-		return t.Count
-	case t.Through.Equal(l.Until):
-		return 1
-	}
-	return 0
 }

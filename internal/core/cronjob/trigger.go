@@ -6,6 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/drover-dev/drover/internal/core/cronjob/graph"
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 )
 
 // ErrBlocked means that active Jobs and the concurrency policy prevent a manual start.
@@ -26,15 +30,15 @@ func Trigger(o Observed, respect bool) (Plan, error) {
 	}
 	d := begin(o)
 	d.syncActive()
-	d.plan = Plan{Start: []Start{{Name: TriggerName(c.Name, o.Now), RespectConcurrency: respect}}}
+	d.plan = Plan{Start: []spec.Start{{Name: spec.TriggerName(c.Name, o.Now), RespectConcurrency: respect}}}
 	if !respect {
 		return d.plan, nil
 	}
 	if active := len(d.status.Active); d.freeSlots() <= 0 {
 		return Plan{}, fmt.Errorf("triggering %s/%s: %w: %s is active and the policy is %s", c.Namespace, c.Name, ErrBlocked,
-			countedJobs(active, d.status.Active[0].Name), d.r.concurrency)
+			countedJobs(active, d.status.Active[0].Name), d.r.Concurrency)
 	}
-	if d.r.concurrency == Replace && !d.replace() {
+	if d.r.Concurrency == spec.Replace && !d.replace() {
 		return Plan{}, fmt.Errorf("triggering %s/%s: %w: its last start is not stored yet, try again in a second", c.Namespace, c.Name,
 			ErrBlocked)
 	}
@@ -43,12 +47,12 @@ func Trigger(o Observed, respect bool) (Plan, error) {
 
 // DateFor returns the Start.Date of a trigger for a scheduled time. Unless the dependencies of that time are met, it also returns an
 // *UnmetError. Skipped dates do not apply to triggers.
-func DateFor(o Observed, due time.Time) (*RunDate, error) {
+func DateFor(o Observed, due time.Time) (*spec.RunDate, error) {
 	g, self := graphOf(o)
-	date := g.runDate(self, due)
+	date := g.RunDate(self, due)
 	date.Early = due.After(o.Now)
-	if v := g.check(self, due); v.cause != nil {
-		return date, &UnmetError{Times: Times{due.In(o.Rules.LocalZone())}, Causes: []Cause{*v.cause}}
+	if v := g.Check(self, due); v.Cause != nil {
+		return date, &graph.UnmetError{Times: record.Times{due.In(o.Rules.LocalZone())}, Causes: []record.Cause{*v.Cause}}
 	}
 	return date, nil
 }

@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 )
 
 var volcanoT0 = time.Date(2026, 3, 2, 10, 0, 0, 0, time.UTC)
@@ -39,16 +40,16 @@ func TestFromVolcano(t *testing.T) {
 	c := volcanoCron(func(c *batch.CronJob) {
 		c.Status = batch.CronJobStatus{Active: []corev1.ObjectReference{{Name: "c-1"}}, LastScheduleTime: &metav1.Time{Time: volcanoT0}}
 	})
-	want := &CronJob{
+	want := &spec.CronJob{
 		Volcano:   true,
 		Namespace: "ns", Name: "c", UID: "cron", Created: volcanoT0,
-		Spec: Spec{
-			Schedule: "*/5 * * * *", StartingDeadline: ptr(time.Minute), Concurrency: Forbid, Suspend: true,
+		Spec: spec.Spec{
+			Schedule: "*/5 * * * *", StartingDeadline: ptr(time.Minute), Concurrency: spec.Forbid, Suspend: true,
 			SuccessfulLimit: ptr(int32(5)), KeepTerminated: true, FailedLimit: ptr(int32(3)),
 		},
-		Status: Status{Active: []corev1.ObjectReference{{Name: "c-1"}}, LastSchedule: volcanoT0},
+		Status: spec.Status{Active: []corev1.ObjectReference{{Name: "c-1"}}, LastSchedule: volcanoT0},
 	}
-	got := FromVolcano(c)
+	got := spec.FromVolcano(c)
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("facts (-want +got):\n%s", diff)
 	}
@@ -60,21 +61,21 @@ func TestFromVolcano(t *testing.T) {
 func TestChildFromVolcano(t *testing.T) {
 	c := volcanoCron()
 	due := time.Date(2026, 3, 2, 10, 5, 0, 0, time.FixedZone("X", 3600))
-	cases := map[batch.JobPhase]Child{
-		"":               {Result: Running},
-		batch.Running:    {Result: Running},
-		batch.Aborted:    {Result: Running},
-		batch.Completed:  {Result: Complete, Ended: volcanoT0.Add(time.Hour)},
-		batch.Failed:     {Result: Failed, Ended: volcanoT0.Add(time.Hour)},
-		batch.Terminated: {Result: Failed, Terminated: true, Ended: volcanoT0.Add(time.Hour)},
+	cases := map[batch.JobPhase]spec.Child{
+		"":               {Result: spec.Running},
+		batch.Running:    {Result: spec.Running},
+		batch.Aborted:    {Result: spec.Running},
+		batch.Completed:  {Result: spec.Complete, Ended: volcanoT0.Add(time.Hour)},
+		batch.Failed:     {Result: spec.Failed, Ended: volcanoT0.Add(time.Hour)},
+		batch.Terminated: {Result: spec.Failed, Terminated: true, Ended: volcanoT0.Add(time.Hour)},
 	}
 	for phase, want := range cases {
 		t.Run(string(phase), func(t *testing.T) {
-			j := VolcanoJobFor(c, Start{Name: JobName("c", due), Due: due})
+			j := spec.VolcanoJobFor(c, spec.Start{Name: spec.JobName("c", due), Due: due})
 			j.UID, j.CreationTimestamp = "job", metav1.NewTime(volcanoT0)
 			j.Status.State = batch.JobState{Phase: phase, LastTransitionTime: metav1.NewTime(volcanoT0.Add(time.Hour))}
 			want.Name, want.UID, want.Controller, want.Created, want.Started, want.Due = j.Name, "job", "cron", volcanoT0, volcanoT0, due.UTC()
-			if diff := cmp.Diff(want, ChildFromVolcano(j)); diff != "" {
+			if diff := cmp.Diff(want, spec.ChildFromVolcano(j)); diff != "" {
 				t.Errorf("child (-want +got):\n%s", diff)
 			}
 		})
@@ -97,18 +98,18 @@ func TestVolcanoJobFor(t *testing.T) {
 		}
 	}
 	cases := map[string]struct {
-		start Start
+		start spec.Start
 		want  *batch.Job
 	}{
-		"a scheduled Job has its time":        {Start{Due: due}, job(map[string]string{"volcano.sh/cronjob-scheduled-timestamp": "2026-03-02T10:05:00+01:00"})},
-		"a manual Job is marked":              {Start{}, job(map[string]string{"cronjob.kubernetes.io/instantiate": "manual"})},
-		"a manual Job can respect the policy": {Start{RespectConcurrency: true}, job(map[string]string{"cronjob.kubernetes.io/instantiate": "manual", "drover.dev/respect-concurrency": "true"})},
+		"a scheduled Job has its time":        {spec.Start{Due: due}, job(map[string]string{"volcano.sh/cronjob-scheduled-timestamp": "2026-03-02T10:05:00+01:00"})},
+		"a manual Job is marked":              {spec.Start{}, job(map[string]string{"cronjob.kubernetes.io/instantiate": "manual"})},
+		"a manual Job can respect the policy": {spec.Start{RespectConcurrency: true}, job(map[string]string{"cronjob.kubernetes.io/instantiate": "manual", "drover.dev/respect-concurrency": "true"})},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
-			tc.start.Name = JobName("c", due)
+			tc.start.Name = spec.JobName("c", due)
 			tc.want.Name = tc.start.Name
-			if diff := cmp.Diff(tc.want, VolcanoJobFor(volcanoCron(), tc.start)); diff != "" {
+			if diff := cmp.Diff(tc.want, spec.VolcanoJobFor(volcanoCron(), tc.start)); diff != "" {
 				t.Errorf("job (-want +got):\n%s", diff)
 			}
 		})
@@ -144,11 +145,11 @@ func TestReplaceEmitsAnEventForEachVolcanoJob(t *testing.T) {
 			Active: []corev1.ObjectReference{{Name: "c-29539260", UID: "job"}}, LastScheduleTime: &metav1.Time{Time: volcanoT0},
 		}
 	})
-	j := VolcanoJobFor(c, Start{Name: "c-29539260", Due: volcanoT0})
+	j := spec.VolcanoJobFor(c, spec.Start{Name: "c-29539260", Due: volcanoT0})
 	j.UID, j.CreationTimestamp, j.Status.State.Phase = "job", metav1.NewTime(volcanoT0), batch.Running
-	facts := FromVolcano(c)
+	facts := spec.FromVolcano(c)
 	plan := Decide(Observed{
-		CronJob: facts, Rules: Read(facts, time.LoadLocation, time.UTC), Children: []Child{ChildFromVolcano(j)},
+		CronJob: facts, Rules: Read(facts, time.LoadLocation, time.UTC), Children: []spec.Child{spec.ChildFromVolcano(j)},
 		Now: volcanoT0.Add(5 * time.Minute), Awake: volcanoT0, Options: VolcanoOptions(),
 	})
 	if len(plan.Replace) != 1 || len(plan.Start) != 1 {
@@ -182,7 +183,7 @@ func TestValidateVolcano(t *testing.T) {
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
-			got := strings.Join(ValidateVolcano(tc.c, time.LoadLocation), "; ")
+			got := strings.Join(spec.ValidateVolcano(tc.c, time.LoadLocation), "; ")
 			if tc.want == "" && got != "" || !strings.Contains(got, tc.want) {
 				t.Errorf("problems %q, want %q", got, tc.want)
 			}
@@ -196,19 +197,19 @@ func TestOnlyJobsThatVolcanoPrunesArePrunedByDefault(t *testing.T) {
 		want []string
 	}{
 		"by default":    {metav1.ObjectMeta{}, []string{"Completed", "Failed"}},
-		"on request":    {metav1.ObjectMeta{Annotations: map[string]string{AnnotationPruneTerminated: "true"}}, []string{"Completed", "Failed", "Terminated"}},
+		"on request":    {metav1.ObjectMeta{Annotations: map[string]string{spec.AnnotationPruneTerminated: "true"}}, []string{"Completed", "Failed", "Terminated"}},
 		"being deleted": {metav1.ObjectMeta{DeletionTimestamp: new(metav1.NewTime(volcanoT0))}, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			tc.meta.CreationTimestamp = metav1.NewTime(volcanoT0)
-			c := FromVolcano(&batch.CronJob{ObjectMeta: tc.meta, Spec: batch.CronJobSpec{
+			c := spec.FromVolcano(&batch.CronJob{ObjectMeta: tc.meta, Spec: batch.CronJobSpec{
 				Schedule: "@yearly", SuccessfulJobsHistoryLimit: new(int32(0)), FailedJobsHistoryLimit: new(int32(0)),
 			}})
 			o := Observed{CronJob: c, Rules: Read(c, time.LoadLocation, time.UTC), Now: volcanoT0, Options: VolcanoOptions()}
 			for _, phase := range []batch.JobPhase{batch.Completed, batch.Failed, batch.Terminated, batch.Aborted} {
 				j := &batch.Job{}
 				j.Name, j.UID, j.Status.State.Phase = string(phase), types.UID(phase), phase
-				o.Children = append(o.Children, ChildFromVolcano(j))
+				o.Children = append(o.Children, spec.ChildFromVolcano(j))
 			}
 			var got []string
 			for _, d := range Decide(o).Prune {

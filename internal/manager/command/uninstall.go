@@ -20,7 +20,8 @@ import (
 	"k8s.io/client-go/util/retry"
 	"k8s.io/utils/ptr"
 
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/backfill"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/core/job"
 	"github.com/drover-dev/drover/internal/webhook"
 )
@@ -159,16 +160,16 @@ func describeDependent(object runtime.Object) string {
 			return fmt.Sprintf("Job %s/%s is unfinished: wait for it, or stop Drover and run drover-controller hand-back", o.Namespace, o.Name)
 		}
 	case *batchv1.CronJob:
-		if o.Annotations[cronjob.AnnotationScheduledBy] == "drover" {
+		if o.Annotations[spec.AnnotationScheduledBy] == "drover" {
 			return fmt.Sprintf("CronJob %[1]s/%[2]s is scheduled by Drover: run kubectl drover release -n %[1]s %[2]s", o.Namespace, o.Name)
 		}
 		if ptr.Deref(o.Spec.JobTemplate.Spec.ManagedBy, "") == job.MarkedManager {
 			return fmt.Sprintf("CronJob %s/%s creates Jobs for Drover: remove spec.jobTemplate.spec.managedBy", o.Namespace, o.Name)
 		}
 		// Only Drover's CRDs record that this request has run. After they are reinstalled, it would run again.
-		if b, _ := cronjob.ReadBackfill(cronjob.FromBatch(o)); !b.Done() {
+		if b, _ := backfill.FromAnnotation(spec.FromBatch(o)); !b.Done() {
 			return fmt.Sprintf("CronJob %[1]s/%[2]s has a backfill request: once it has finished, run kubectl annotate cronjob -n %[1]s %[2]s %[3]s-",
-				o.Namespace, o.Name, cronjob.BackfillAnnotation)
+				o.Namespace, o.Name, spec.BackfillAnnotation)
 		}
 	}
 	return ""

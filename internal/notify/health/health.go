@@ -23,7 +23,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/client-go/kubernetes"
 
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 )
 
 // The ConfigMap, which is in the namespace of the notifier's state Secret, and its key.
@@ -147,7 +147,7 @@ func (r *Report) Undefined(namespace string, annotations ...map[string]string) (
 	}
 	var selected, usable []string
 	for _, a := range annotations {
-		selected = append(selected, SplitNames(a[cronjob.AnnotationNotify])...)
+		selected = append(selected, SplitNames(a[spec.AnnotationNotify])...)
 	}
 	for name, t := range r.Targets {
 		if len(t.Namespaces) == 0 || slices.Contains(t.Namespaces, Key(namespace)) {
@@ -168,7 +168,7 @@ func (r *Report) Undefined(namespace string, annotations ...map[string]string) (
 		if len(validation.IsDNS1123Subdomain(name)) > 0 { // it may be a URL with a secret
 			problem = "a value is not the name of a notification target"
 		}
-		warnings = append(warnings, fmt.Sprintf("annotation %s: %s, so nobody will be notified through it; %s", cronjob.AnnotationNotify, problem, fix))
+		warnings = append(warnings, fmt.Sprintf("annotation %s: %s, so nobody will be notified through it; %s", spec.AnnotationNotify, problem, fix))
 	}
 	return slices.Compact(warnings)
 }

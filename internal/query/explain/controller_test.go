@@ -17,7 +17,7 @@ import (
 	"k8s.io/client-go/kubernetes/fake"
 
 	"github.com/drover-dev/drover/internal/cli/clitest"
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/core/job"
 	"github.com/drover-dev/drover/internal/query/explain"
 	"github.com/drover-dev/drover/internal/query/workload"
@@ -95,7 +95,7 @@ func TestExplainNamesTheControllerAndItsOutage(t *testing.T) {
 
 func TestExplainReportsAnAdoptedCronJobWithoutALeader(t *testing.T) {
 	cron := clitest.CronJob("c", "0 * * * *", clitest.LastScheduled(time.Hour), func(c *batchv1.CronJob) {
-		c.Spec.Suspend, c.Annotations = new(true), map[string]string{cronjob.AnnotationScheduledBy: "drover"}
+		c.Spec.Suspend, c.Annotations = new(true), map[string]string{spec.AnnotationScheduledBy: "drover"}
 	})
 	now := clitest.Epoch.Add(150 * time.Minute)
 	client, _ := clitest.New(cron, lease("drover-system", now.Add(-time.Hour))).Kubernetes()

@@ -16,6 +16,10 @@ import (
 	"k8s.io/client-go/kubernetes"
 
 	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/graph"
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
+	"github.com/drover-dev/drover/internal/core/cronjob/view"
 	"github.com/drover-dev/drover/internal/query/workload"
 )
 
@@ -57,9 +61,9 @@ func CronJob(ctx context.Context, client kubernetes.Interface, namespace string,
 // cronJobControl names the controller that schedules a CronJob, and a scheduled time that it has not handled.
 func cronJobControl(o cronjob.Observed, object metav1.Object, warnings []corev1.Event) (c Control) {
 	switch {
-	case o.CronJob.Adopted || cronjob.LastScheduledByDrover(o.CronJob):
+	case o.CronJob.Adopted || record.LastScheduledByDrover(o.CronJob):
 		c.Name = droverController
-	case o.Rules.Role() == cronjob.Observer:
+	case o.Rules.Role == spec.Observer:
 		c.Name = builtInController
 	default:
 		c.Name = statusWriter(object)
@@ -90,10 +94,10 @@ func cronJobText(o cronjob.Observed, runs []CronRun, warnings []corev1.Event) st
 	}
 
 	fmt.Fprintf(&b, "%s %s\n", c.Name, cronJobState(o, len(runs)+len(history) > 0))
-	if s := o.Rules.Schedule(); s != nil {
+	if s := o.Rules.Schedule; s != nil {
 		line("schedule", "%s (%s)", s, s.Describe())
 	}
-	line("policy", "%s, %s", o.Rules.Concurrency(), english.Plural(len(c.Status.Active), "active Job", ""))
+	line("policy", "%s, %s", o.Rules.Concurrency, english.Plural(len(c.Status.Active), "active Job", ""))
 	if len(history) == 0 {
 		for _, run := range slices.Backward(runs[:min(len(runs), cronRecentRuns)]) {
 			line("run", "%s %s; %s", at(run.Start), run.Name, strings.TrimSuffix(run.State+"; "+run.Cause, "; "))
@@ -104,7 +108,7 @@ func cronJobText(o cronjob.Observed, runs []CronRun, warnings []corev1.Event) st
 		if t.Count > 1 {
 			when += fmt.Sprintf(" and %d more", t.Count-1)
 		}
-		why := t.Why()
+		why := view.Why(t)
 		if i := slices.IndexFunc(runs, func(run CronRun) bool { return run.Name == t.Job(c.Name) && run.Cause != "" }); i >= 0 {
 			why = runs[i].Cause
 		}
@@ -117,8 +121,8 @@ func cronJobText(o cronjob.Observed, runs []CronRun, warnings []corev1.Event) st
 	if !summary.LastFailure.IsZero() {
 		line("failed", "last at %s", at(summary.LastFailure))
 	}
-	if offset := o.Rules.Offset(); o.Steps != nil && summary.NextRun.After(o.Now) {
-		if summary.NextRun = cronjob.NewStep(c, o.Rules, nil).FirstNotSkipped(summary.NextRun.Add(-offset), o.Steps); !summary.NextRun.IsZero() {
+	if offset := o.Rules.Offset; o.Steps != nil && summary.NextRun.After(o.Now) {
+		if summary.NextRun = view.FirstNotSkipped(graph.NewStep(c, o.Rules, nil), summary.NextRun.Add(-offset), o.Steps); !summary.NextRun.IsZero() {
 			summary.NextRun = summary.NextRun.Add(offset)
 		}
 	}
@@ -139,7 +143,7 @@ func cronJobText(o cronjob.Observed, runs []CronRun, warnings []corev1.Event) st
 	if c.Unreadable != nil {
 		line("warning", "%v", c.Unreadable)
 	}
-	if o.Rules.Role() != cronjob.Observer && cronjob.LedgerRoom(c) < cronLedgerSize {
+	if o.Rules.Role != spec.Observer && record.LedgerRoom(c) < cronLedgerSize {
 		line("warning", "its annotations are close to the 256 KiB limit, so the run history is shortened or not stored")
 	}
 	// Annotations are covered above, and the built-in controller often sees Drover's Job before the status lists it.
@@ -154,8 +158,8 @@ func cronJobText(o cronjob.Observed, runs []CronRun, warnings []corev1.Event) st
 }
 
 // Outcome returns the outcome of a scheduled time, for a line that also has its cause.
-func Outcome(t cronjob.Tick) string {
-	if t.Outcome == cronjob.MissedAway {
+func Outcome(t record.Tick) string {
+	if t.Outcome == record.MissedAway {
 		return "missed" // its stored name only repeats the cause, in other words
 	}
 	return t.String()
@@ -166,16 +170,16 @@ func cronJobState(o cronjob.Observed, hasRuns bool) string {
 	case c.Deleting:
 		return "is being deleted"
 	case c.Adopted && c.Spec.Suspend:
-		return "is adopted by Drover and suspended by the annotation " + cronjob.AnnotationSuspend
+		return "is adopted by Drover and suspended by the annotation " + spec.AnnotationSuspend
 	case c.Spec.Suspend:
 		return "is suspended"
-	case cronjob.AdoptionConfirmed(c):
+	case record.AdoptionConfirmed(c):
 		return "is adopted and scheduled by Drover; spec.suspend only stops the built-in controller"
 	case c.Adopted:
 		return "is marked for adoption, but no Drover controller has confirmed it; without one it does not run"
-	case o.Rules.Role() == cronjob.Observer:
+	case o.Rules.Role == spec.Observer:
 		return "is scheduled by the built-in controller"
-	case cronjob.LastScheduledByDrover(c):
+	case record.LastScheduledByDrover(c):
 		return "is scheduled by Drover"
 	case hasRuns:
 		return "is active"

@@ -12,6 +12,8 @@ import (
 
 	"github.com/drover-dev/drover/internal/cli/clitest"
 	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/query/explain"
 	"github.com/drover-dev/drover/internal/query/workload"
 )
@@ -19,15 +21,15 @@ import (
 func TestCronJob(t *testing.T) {
 	for name, option := range map[string]clitest.CronJobOption{
 		"cronjob-drover": clitest.Ledger(
-			cronjob.Tick{Due: clitest.Epoch.Add(time.Hour), Outcome: cronjob.Started},
-			cronjob.Tick{Due: clitest.Epoch.Add(2 * time.Hour), Outcome: cronjob.FailedStart, Detail: "exceeded quota"},
+			record.Tick{Due: clitest.Epoch.Add(time.Hour), Outcome: record.Started},
+			record.Tick{Due: clitest.Epoch.Add(2 * time.Hour), Outcome: record.FailedStart, Detail: "exceeded quota"},
 		),
 		"cronjob-built-in": func(c *batchv1.CronJob) {
-			l := cronjob.Ledger{Until: clitest.Epoch, BuiltIn: true, Key: cronjob.Read(cronjob.FromBatch(c), time.LoadLocation, time.UTC).Key()}
-			c.Annotations = map[string]string{cronjob.LedgerAnnotation: l.Encode(c.UID), cronjob.AnnotationSpread: "5m"}
+			l := record.Ledger{Until: clitest.Epoch, BuiltIn: true, Key: cronjob.Read(spec.FromBatch(c), time.LoadLocation, time.UTC).Key}
+			c.Annotations = map[string]string{spec.LedgerAnnotation: l.Encode(c.UID), spec.AnnotationSpread: "5m"}
 		},
 		"cronjob-unconfirmed": func(c *batchv1.CronJob) {
-			c.Spec.Suspend, c.Annotations = new(true), map[string]string{cronjob.AnnotationScheduledBy: "drover"}
+			c.Spec.Suspend, c.Annotations = new(true), map[string]string{spec.AnnotationScheduledBy: "drover"}
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -18,6 +18,10 @@ import (
 	"k8s.io/client-go/kubernetes"
 
 	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/graph"
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
+	"github.com/drover-dev/drover/internal/core/cronjob/view"
 )
 
 func cronJobKind() *Kind {
@@ -34,10 +38,10 @@ func cronJobKind() *Kind {
 		},
 		Cron: &Cron{
 			Jobs: "job", Options: cronjob.DefaultOptions(),
-			Facts: func(o runtime.Object) *cronjob.CronJob { return cronjob.FromBatch(o.(*batchv1.CronJob)) },
-			Child: func(o runtime.Object) cronjob.Child { return cronjob.ChildFromBatch(o.(*batchv1.Job)) },
-			Start: func(ctx context.Context, client kubernetes.Interface, o runtime.Object, s cronjob.Start, opts metav1.CreateOptions) error {
-				j := cronjob.JobFor(o.(*batchv1.CronJob), s)
+			Facts: func(o runtime.Object) *spec.CronJob { return spec.FromBatch(o.(*batchv1.CronJob)) },
+			Child: func(o runtime.Object) spec.Child { return spec.ChildFromBatch(o.(*batchv1.Job)) },
+			Start: func(ctx context.Context, client kubernetes.Interface, o runtime.Object, s spec.Start, opts metav1.CreateOptions) error {
+				j := spec.JobFor(o.(*batchv1.CronJob), s)
 				_, err := client.BatchV1().Jobs(j.Namespace).Create(ctx, j, opts)
 				return err
 			},
@@ -52,10 +56,10 @@ func cronJobKind() *Kind {
 type Cron struct {
 	Jobs    string // name of the kind of its Jobs
 	Options cronjob.Options
-	Facts   func(cron runtime.Object) *cronjob.CronJob
-	Child   func(job runtime.Object) cronjob.Child
+	Facts   func(cron runtime.Object) *spec.CronJob
+	Child   func(job runtime.Object) spec.Child
 	// Start creates the Job for a start.
-	Start func(ctx context.Context, client kubernetes.Interface, cron runtime.Object, s cronjob.Start, opts metav1.CreateOptions) error
+	Start func(ctx context.Context, client kubernetes.Interface, cron runtime.Object, s spec.Start, opts metav1.CreateOptions) error
 }
 
 // Observe reads a CronJob, its Jobs, its CronJobHistory and its Backfills as the input of a decision, without a controller's
@@ -86,10 +90,10 @@ func Observe(ctx context.Context, client kubernetes.Interface, namespace string,
 
 // SummarizeCronJob summarizes a batch/v1 CronJob.
 func SummarizeCronJob(c *batchv1.CronJob) Summary {
-	return summarizeCron(cronjob.FromBatch(c), c.Spec.JobTemplate.Spec.Template.Spec.Containers)
+	return summarizeCron(spec.FromBatch(c), c.Spec.JobTemplate.Spec.Template.Spec.Containers)
 }
 
-func summarizeCron(c *cronjob.CronJob, containers []corev1.Container) Summary {
+func summarizeCron(c *spec.CronJob, containers []corev1.Container) Summary {
 	s := Summary{Status: "Scheduled", Active: len(c.Status.Active), Images: images(containers)}
 	if s.Active > 0 {
 		s.Status = "Running"
@@ -105,7 +109,7 @@ func summarizeCron(c *cronjob.CronJob, containers []corev1.Container) Summary {
 
 // CronJobCells returns the Columns of either kind of CronJob. now is in the controllers' time zone. steps is called only if c has
 // upstreams or its last run has failed, and may know no CronJob.
-func CronJobCells(c *cronjob.CronJob, now time.Time, steps cronjob.Steps) []string {
+func CronJobCells(c *spec.CronJob, now time.Time, steps graph.Steps) []string {
 	zone := ""
 	if c.Spec.TimeZone != nil {
 		zone = *c.Spec.TimeZone
@@ -120,24 +124,24 @@ func CronJobCells(c *cronjob.CronJob, now time.Time, steps cronjob.Steps) []stri
 }
 
 // lastResult returns the result of the last scheduled time that started a Job. A retry of a failed Job decides it.
-func lastResult(c *cronjob.CronJob, steps cronjob.Steps) string {
-	ledger, err := cronjob.DecodeLedger(c.StoredLedger(), c.UID)
+func lastResult(c *spec.CronJob, steps graph.Steps) string {
+	ledger, err := record.DecodeLedger(record.Stored(c), c.UID)
 	if err != nil {
 		return ""
 	}
 	for i := len(ledger.Ticks) - 1; i >= 0; i-- {
 		t := ledger.Ticks[i]
-		if t.Outcome != cronjob.Started {
+		if t.Outcome != record.Started {
 			continue
 		}
-		if t.Result == cronjob.Failed && steps(c.Ref()) != nil {
-			if state := steps(c.Ref()).StateAt(t.Due); state == cronjob.RunSucceeded {
-				t.Result = cronjob.Complete
-			} else if state == cronjob.RunRunning {
-				t.Result = cronjob.Running
+		if t.Result == spec.Failed && steps(c.Ref()) != nil {
+			if state := steps(c.Ref()).StateAt(t.Due); state == record.RunSucceeded {
+				t.Result = spec.Complete
+			} else if state == record.RunRunning {
+				t.Result = spec.Running
 			}
 		}
-		if t.Result == cronjob.Running {
+		if t.Result == spec.Running {
 			return "Running"
 		}
 		return string(t.Result)
@@ -146,38 +150,38 @@ func lastResult(c *cronjob.CronJob, steps cronjob.Steps) string {
 }
 
 // untilNext returns the time until the next start, or "" if none is planned.
-func untilNext(c *cronjob.CronJob, now time.Time, steps cronjob.Steps) string {
+func untilNext(c *spec.CronJob, now time.Time, steps graph.Steps) string {
 	if c.Spec.Suspend || c.Deleting {
 		return ""
 	}
 	rules := cronjob.Read(c, time.LoadLocation, now.Location())
-	if rules.Schedule() == nil {
+	if rules.Schedule == nil {
 		return "unreadable"
 	}
-	next := cronjob.NewStep(c, rules, nil).FirstNotSkipped(NextDue(c, rules, now.Add(-rules.Offset())), steps)
+	next := view.FirstNotSkipped(graph.NewStep(c, rules, nil), NextDue(c, rules, now.Add(-rules.Offset)), steps)
 	if next.IsZero() {
 		return "never"
 	}
-	return duration.HumanDuration(max(0, next.Add(rules.Offset()).Sub(now)))
+	return duration.HumanDuration(max(0, next.Add(rules.Offset).Sub(now)))
 }
 
 // NextDue returns the first scheduled time that follows after, or the zero time. Like the controller, it counts from the last
 // start or the creation, which matters for "@every".
-func NextDue(c *cronjob.CronJob, rules *cronjob.Rules, after time.Time) time.Time {
+func NextDue(c *spec.CronJob, rules *spec.Rules, after time.Time) time.Time {
 	from := c.Status.LastSchedule
 	if from.IsZero() {
 		from = c.Created
 	}
 	if !from.Before(after) {
-		if from.Equal(c.Created) || rules.Schedule().Every() > 0 {
-			return rules.Schedule().Next(from) // nothing is scheduled before the anchor
+		if from.Equal(c.Created) || rules.Schedule.Every() > 0 {
+			return rules.Schedule.Next(from) // nothing is scheduled before the anchor
 		}
-		return rules.Schedule().Next(after)
+		return rules.Schedule.Next(after)
 	}
-	if run := rules.Schedule().Between(from, after); run.Count > 0 {
+	if run := rules.Schedule.Between(from, after); run.Count > 0 {
 		from = run.Last
 	}
-	return rules.Schedule().Next(from)
+	return rules.Schedule.Next(from)
 }
 
 // CronJobNames parses arguments that must be CronJobs: "NAME", "TYPE/NAME" or "TYPE NAME…". A bare name means batch/v1.

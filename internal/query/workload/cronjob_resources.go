@@ -13,13 +13,14 @@ import (
 	"k8s.io/client-go/kubernetes"
 
 	"github.com/drover-dev/drover/internal/apis/drover/v1alpha1"
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/kubeclient/droverclient"
 )
 
 // AttachResources reads the CronJobHistory and the Backfills of c. A cluster without their CRDs has none. A missing permission
 // is recorded in c.Unreadable.
-func AttachResources(ctx context.Context, client kubernetes.Interface, c *cronjob.CronJob) error {
+func AttachResources(ctx context.Context, client kubernetes.Interface, c *spec.CronJob) error {
 	history, historyErr := droverclient.Histories(client).Get(ctx, c.Namespace, c.HistoryName())
 	backfills, _, backfillErr := droverclient.Backfills(client).List(ctx, c.Namespace, metav1.ListOptions{})
 	for _, err := range []error{historyErr, backfillErr} {
@@ -53,9 +54,9 @@ func (h Histories) Apply(object runtime.Object) runtime.Object {
 	if !ok || h[cron.Namespace+"/"+cron.Name] == nil {
 		return object
 	}
-	facts := cronjob.FromBatch(cron)
+	facts := spec.FromBatch(cron)
 	facts.Attach(h[cron.Namespace+"/"+cron.Name], nil)
 	cron = cron.DeepCopy()
-	metav1.SetMetaDataAnnotation(&cron.ObjectMeta, cronjob.LedgerAnnotation, facts.StoredLedger())
+	metav1.SetMetaDataAnnotation(&cron.ObjectMeta, spec.LedgerAnnotation, record.Stored(facts))
 	return cron
 }

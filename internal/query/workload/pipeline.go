@@ -15,6 +15,9 @@ import (
 	"k8s.io/client-go/kubernetes"
 
 	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/graph"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
+	"github.com/drover-dev/drover/internal/core/cronjob/view"
 	"github.com/drover-dev/drover/internal/core/pipeline"
 	"github.com/drover-dev/drover/internal/kubeclient/droverclient"
 )
@@ -27,23 +30,23 @@ func StepRef(step pipeline.Ref) Ref { return Ref{Kind: Lookup(step.Kind), Name: 
 
 // LoadPipelines reads the CronJobs of a namespace with their Jobs, histories and backfills. now must be in the time zone of
 // schedules that set none.
-func LoadPipelines(ctx context.Context, client kubernetes.Interface, namespace string, now time.Time) (*cronjob.Pipelines, error) {
+func LoadPipelines(ctx context.Context, client kubernetes.Interface, namespace string, now time.Time) (*view.Pipelines, error) {
 	steps, err := LoadSteps(ctx, client, namespace, now)
 	if err != nil {
 		return nil, err
 	}
-	return cronjob.NewPipelines(steps), nil
+	return view.NewPipelines(steps), nil
 }
 
 // LoadSteps returns the steps of LoadPipelines. Volcano CronJobs that the user may not list are left out, unless a batch/v1 CronJob
 // depends on one.
-func LoadSteps(ctx context.Context, client kubernetes.Interface, namespace string, now time.Time) ([]*cronjob.Step, error) {
+func LoadSteps(ctx context.Context, client kubernetes.Interface, namespace string, now time.Time) ([]*graph.Step, error) {
 	histories := ListHistories(ctx, client, namespace)
 	backfills, _, err := droverclient.Backfills(client).List(ctx, namespace, metav1.ListOptions{})
 	if err != nil && !droverclient.IsUnavailable(err) {
 		return nil, fmt.Errorf("listing backfills: %w", err)
 	}
-	var steps []*cronjob.Step
+	var steps []*graph.Step
 	for _, kind := range []*Kind{Lookup(pipeline.KindCronJob), Lookup(pipeline.KindVolcanoCronJob)} {
 		crons, err := listItems(ctx, client, namespace, kind)
 		if apierrors.IsForbidden(err) && kind.Name == pipeline.KindVolcanoCronJob && !dependsOnKind(steps, kind.Name) || err == nil && len(crons) == 0 {
@@ -59,7 +62,7 @@ func LoadSteps(ctx context.Context, client kubernetes.Interface, namespace strin
 		for _, cron := range crons {
 			c := kind.Cron.Facts(cron)
 			c.Attach(histories[namespace+"/"+c.HistoryName()], backfills)
-			steps = append(steps, cronjob.NewStep(c, cronjob.Read(c, time.LoadLocation, now.Location()), jobs.of(c)))
+			steps = append(steps, graph.NewStep(c, cronjob.Read(c, time.LoadLocation, now.Location()), jobs.of(c)))
 		}
 	}
 	return steps, nil
@@ -86,7 +89,7 @@ func ObservePipeline(ctx context.Context, client kubernetes.Interface, namespace
 	return o, cron, nil
 }
 
-func dependsOnKind(steps []*cronjob.Step, kind string) bool {
+func dependsOnKind(steps []*graph.Step, kind string) bool {
 	for _, s := range steps {
 		for _, d := range s.After {
 			if d.Kind == kind {
@@ -104,9 +107,9 @@ type runsKey struct {
 }
 
 // runsByCronJob holds the Jobs that have a scheduled time.
-type runsByCronJob map[runsKey][]cronjob.Child
+type runsByCronJob map[runsKey][]spec.Child
 
-func (r runsByCronJob) of(c *cronjob.CronJob) []cronjob.Child {
+func (r runsByCronJob) of(c *spec.CronJob) []spec.Child {
 	return append(r[runsKey{uid: c.UID}], r[runsKey{name: c.Name}]...)
 }
 

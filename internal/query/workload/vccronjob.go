@@ -13,6 +13,7 @@ import (
 
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 )
 
 func vcCronJobKind() *Kind {
@@ -29,10 +30,10 @@ func vcCronJobKind() *Kind {
 		},
 		Cron: &Cron{
 			Jobs: VCJob, Options: cronjob.VolcanoOptions(),
-			Facts: func(o runtime.Object) *cronjob.CronJob { return cronjob.FromVolcano(o.(*batch.CronJob)) },
-			Child: func(o runtime.Object) cronjob.Child { return cronjob.ChildFromVolcano(o.(*batch.Job)) },
-			Start: func(ctx context.Context, client kubernetes.Interface, o runtime.Object, s cronjob.Start, _ metav1.CreateOptions) error {
-				j := cronjob.VolcanoJobFor(o.(*batch.CronJob), s)
+			Facts: func(o runtime.Object) *spec.CronJob { return spec.FromVolcano(o.(*batch.CronJob)) },
+			Child: func(o runtime.Object) spec.Child { return spec.ChildFromVolcano(o.(*batch.Job)) },
+			Start: func(ctx context.Context, client kubernetes.Interface, o runtime.Object, s spec.Start, _ metav1.CreateOptions) error {
+				j := spec.VolcanoJobFor(o.(*batch.CronJob), s)
 				return CreateVolcano(ctx, client, batch.GroupVersion, "jobs", j.Namespace, j)
 			},
 		},
@@ -48,5 +49,5 @@ func SummarizeVCCronJob(c *batch.CronJob) Summary {
 	for i := range c.Spec.JobTemplate.Spec.Tasks {
 		containers = append(containers, c.Spec.JobTemplate.Spec.Tasks[i].Template.Spec.Containers...)
 	}
-	return summarizeCron(cronjob.FromVolcano(c), containers)
+	return summarizeCron(spec.FromVolcano(c), containers)
 }

@@ -18,7 +18,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/watch"
 
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/testutil/testcluster"
 )
 
@@ -56,7 +56,7 @@ func TestCronJobHandover(t *testing.T) {
 			var want []string
 			for _, name := range names {
 				patch(name, types.MergePatchType, fmt.Sprintf(`{"status":{"lastScheduleTime":%q}}`, first.Add(-time.Minute).Format(time.RFC3339)), "status")
-				want = append(want, cronjob.JobName(name, first), cronjob.JobName(name, first.Add(time.Minute)))
+				want = append(want, spec.JobName(name, first), spec.JobName(name, first.Add(time.Minute)))
 			}
 			for _, due := range []time.Time{first, first.Add(time.Minute)} {
 				for ; time.Since(due) < 3*time.Second; time.Sleep(20 * time.Millisecond) {

@@ -1,0 +1,65 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package backfill
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/drover-dev/drover/internal/apis/drover/v1alpha1"
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+)
+
+// Request selects the scheduled times of a new backfill.
+type Request struct {
+	From, To    time.Time // both inclusive, after 1970 and not in the future
+	MaxParallel int
+	Rerun       bool // also run the times that have run, or may have
+	// Times lists the times to run, within the range, instead of those of the schedule. Unless Rerun is set, those that have
+	// succeeded or can still finish are left out.
+	Times record.Times
+	// Filter, if set, leaves out the scheduled times for which it returns false.
+	Filter func(time.Time) bool
+
+	IgnoreAfter    bool // do not wait for upstreams
+	IgnoreCalendar bool // also run the times on skipped dates
+	WithUpstream   bool // the caller also requests the result of PlanUpstreams
+}
+
+// Covers reports whether the request may select a scheduled time.
+func (r *Request) Covers(due time.Time) bool {
+	return !due.Before(r.From) && !due.After(r.To) && (r.Times == nil || r.Times.Contains(due)) && (r.Filter == nil || r.Filter(due))
+}
+
+func RequestOf(object *v1alpha1.Backfill) (req Request, err error) {
+	spec := &object.Spec
+	parse := func(field, text string) (time.Time, error) {
+		for _, layout := range []string{time.RFC3339, time.DateOnly} {
+			if t, err := time.Parse(layout, text); err == nil && t.Unix() > 0 {
+				return t, nil
+			}
+		}
+		return time.Time{}, fmt.Errorf("%s: %.40q is not a time after 1970-01-01 such as 2026-03-01 or 2026-03-01T06:00:00Z", field, text)
+	}
+	req = Request{MaxParallel: maxParallelOf(object), Rerun: spec.Rerun, IgnoreAfter: spec.IgnoreAfter, IgnoreCalendar: spec.IgnoreCalendar}
+	if req.From, err = parse("spec.from", spec.From); err != nil {
+		return req, err
+	}
+	if req.To, err = parse("spec.to", spec.To); err != nil {
+		return req, err
+	}
+	switch err := req.Times.UnmarshalText([]byte(spec.Times)); {
+	case req.To.Before(req.From):
+		return req, errors.New("spec.to: must not be before spec.from")
+	case err != nil:
+		return req, fmt.Errorf("spec.times: %w: use the format of status.pendingTimes, with at most %d times", err, MaxRuns)
+	case req.Times != nil && (req.Times[0].Before(req.From) || req.Times[len(req.Times)-1].After(req.To)):
+		return req, errors.New("spec.times: must lie between spec.from and spec.to")
+	}
+	return req, nil
+}
+
+func maxParallelOf(object *v1alpha1.Backfill) int {
+	return min(max(1, int(object.Spec.MaxParallel)), MaxParallel)
+}

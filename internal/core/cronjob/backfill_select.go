@@ -1,0 +1,231 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package cronjob
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/drover-dev/drover/internal/apis/drover/v1alpha1"
+	"github.com/drover-dev/drover/internal/core/cronjob/backfill"
+	"github.com/drover-dev/drover/internal/core/cronjob/graph"
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
+)
+
+// This file applies the start conditions to backfills. A backfill of a whole pipeline is one Backfill for each step: each waits for
+// its upstreams, one scheduled time after the other.
+
+// SkipCalendar is the BackfillTime.Skip of a time on a skipped date.
+const SkipCalendar = "on a skipped date"
+
+// checkUpstreams returns an *UnmetError if some of the times could not start.
+func checkUpstreams(o Observed, times record.Times) error {
+	g, self := graphOf(o)
+	var unmet graph.UnmetError
+	for _, due := range times {
+		if v := g.Check(self, due); v.IsHopeless() {
+			unmet.Times, unmet.Causes = append(unmet.Times, due.In(o.Rules.LocalZone())), append(unmet.Causes, *v.Cause)
+		}
+	}
+	if len(unmet.Times) == 0 {
+		return nil
+	}
+	return &unmet
+}
+
+// FailedTimes returns the scheduled times of o.CronJob at which a run has failed and none has succeeded since, oldest first.
+func FailedTimes(o Observed) record.Times {
+	return graph.NewStep(o.CronJob, o.Rules, o.Children).FailedTimes()
+}
+
+// acceptedStep returns the CronJob's own step without the Backfills that are yet to select their times.
+func acceptedStep(o Observed) *graph.Step {
+	c := *o.CronJob
+	c.Backfills = slices.DeleteFunc(slices.Clone(c.Backfills), func(b *v1alpha1.Backfill) bool { return !c.HasAccepted(b) })
+	return graph.NewStep(&c, o.Rules, o.Children)
+}
+
+// whyNotRepeat returns why a listed time gets no Job, or "".
+func whyNotRepeat(s *graph.Step, due time.Time) string {
+	switch r := s.Run(due); {
+	case r.State == record.RunSucceeded:
+		return "already succeeded"
+	case r.State == record.RunRunning:
+		return "still running"
+	case r.IsOpen():
+		return skipLeftToSchedule
+	}
+	return ""
+}
+
+// PlanUpstreams returns the runs, direct or not, that the times of a plan need and that have neither succeeded nor are about to,
+// upstreams first. That includes the needs of a time that is left to the schedule.
+func PlanUpstreams(o Observed, plan []BackfillTime) ([]graph.UpstreamRuns, error) {
+	g, self := graphOf(o)
+	var times record.Times
+	for _, t := range plan {
+		if t.Skip == "" || t.Skip == skipLeftToSchedule && !o.CronJob.Spec.Suspend {
+			times = append(times, t.Due)
+		}
+	}
+	return graph.PlanUpstreams(g, self, times)
+}
+
+const skipLeftToSchedule = "left to the schedule, which can still start it"
+
+// BackfillTime is one scheduled time in the range of a request.
+type BackfillTime struct {
+	Due  time.Time `json:"due"`
+	Job  string    `json:"job,omitempty"`
+	Skip string    `json:"skip,omitempty"` // why it gets no Job
+	// CronJob is set by a command that lists the times of several CronJobs.
+	CronJob string `json:"cronJob,omitempty"`
+}
+
+var errTooManyRuns = fmt.Errorf("the range has more than %d scheduled times", backfill.MaxRuns)
+
+// PlanBackfill returns the backfill that follows the CronJob's latest one, and what it does with each scheduled time.
+// The backfill is Done if every time is skipped. The error is an *UnmetError if the backfill would wait for an upstream in vain.
+func PlanBackfill(o Observed, req backfill.Request) (backfill.State, []BackfillTime, error) {
+	previous, err := LatestBackfill(o)
+	switch {
+	case err != nil:
+		return backfill.State{}, nil, err
+	case o.CronJob.Deleting:
+		return backfill.State{}, nil, ErrDeleting
+	case !previous.Done():
+		return backfill.State{}, nil, fmt.Errorf("backfill %d is still in progress (%s): use --wait or --cancel", previous.ID, previous.Progress())
+	}
+	b, plan, err := selectRuns(o, req, "")
+	if err == nil && !req.IgnoreAfter && !req.WithUpstream {
+		err = checkUpstreams(o, b.Pending)
+	}
+	if err == nil && !b.Done() {
+		annotated, _ := backfill.FromAnnotation(o.CronJob)
+		b.Covered = append(annotated.Covered, [2]int64{b.Pending[0].Unix(), b.Pending[len(b.Pending)-1].Unix()})
+	}
+	return b, plan, err
+}
+
+// selectRuns returns a new backfill for a request. name is that of its Backfill, or "" if it has none yet.
+//
+// Rerun does not apply to the times that a Backfill of the same name has started: a deployment tool that recreates the object
+// would repeat them each time.
+func selectRuns(o Observed, req backfill.Request, name string) (backfill.State, []BackfillTime, error) {
+	c := o.CronJob
+	o.Awake = time.Time{} // a controller must select what a command has predicted
+	d := replay(o)
+	times, err := d.requestedTimes(&req)
+	if err != nil {
+		return backfill.State{}, nil, err
+	}
+	b := backfill.State{UID: c.UID, ID: nextBackfillID(o, name), MaxParallel: req.MaxParallel}
+	b.Listed, b.IgnoreAfter, b.IgnoreCalendar = req.Times != nil || req.Filter != nil || req.WithUpstream, req.IgnoreAfter, req.IgnoreCalendar
+	if b.ID > backfill.MaxID {
+		return backfill.State{}, nil, fmt.Errorf("the CronJob has had %d backfills, which is the limit", backfill.MaxID)
+	}
+	records := backfill.Records(c)
+	whyNot := d.whyNotBackfill
+	if req.Times != nil {
+		step := acceptedStep(o)
+		whyNot = func(due time.Time) string { return whyNotRepeat(step, due) }
+	}
+	if req.Rerun || req.Times != nil {
+		records = slices.DeleteFunc(records, func(r v1alpha1.BackfillRecord) bool { return name == "" || r.Name != name })
+	} else if annotated, _ := backfill.FromAnnotation(c); annotated.ID > 0 && !backfill.WasImported(c, &annotated) {
+		records = append(records, backfill.CoveredRecords(annotated.Covered)...)
+	}
+	plan := make([]BackfillTime, len(times))
+	for i, due := range times {
+		plan[i].Due = due
+		switch {
+		case !req.IgnoreCalendar && d.isSkippedDate(due):
+			plan[i].Skip = SkipCalendar
+		case backfill.Covers(records, due):
+			plan[i].Skip = "covered by an earlier backfill"
+		case !req.Rerun:
+			plan[i].Skip = whyNot(due)
+		}
+		if plan[i].Skip == "" {
+			plan[i].Job, b.Pending = b.JobName(c.Name, due), append(b.Pending, due)
+		}
+	}
+	b.Skipped = len(times) - len(b.Pending)
+	return b, plan, nil
+}
+
+// nextBackfillID returns an unused ID for the Backfill of that name. Jobs can outlive every other record of their backfill.
+func nextBackfillID(o Observed, name string) int {
+	c := o.CronJob
+	annotated, _ := backfill.FromAnnotation(c)
+	taken := map[int]bool{}
+	for i := range o.Children {
+		taken[spec.BackfillIDOf(c.Name, &o.Children[i])] = true
+	}
+	names := map[string]bool{}
+	for _, object := range c.Backfills {
+		names[object.Name] = object.Name != name
+	}
+	id := max(annotated.ID, backfill.LastID(c)) + 1
+	for taken[id] || names[backfill.RequestName(c, id)] {
+		id++
+	}
+	return id
+}
+
+// requestedTimes lists the scheduled times of a request, whose range may begin before the CronJob was created.
+func (d *decision) requestedTimes(req *backfill.Request) ([]time.Time, error) {
+	s, from, to := d.r.Schedule, req.From, req.To
+	if err := cmp.Or(d.r.ZoneErr, d.r.ParseErr); err != nil {
+		return nil, fmt.Errorf("reading the schedule: %w", err)
+	}
+	if d.r.IsSubMinute() {
+		return nil, fmt.Errorf("the schedule %q fires more than once a minute, but Jobs are named by the minute", s)
+	}
+	if req.Times != nil {
+		if len(req.Times) > backfill.MaxRuns {
+			return nil, errTooManyRuns
+		}
+		return slices.CompactFunc(slices.Clone(req.Times), func(a, b time.Time) bool { return spec.Minute(a) == spec.Minute(b) }), nil
+	}
+	due := s.Next(from.Add(-1))
+	if period := s.Every(); period > 0 { // keep the phase of the regular runs
+		due = from.Add((d.anchor().Sub(from)%period + period) % period)
+	}
+	var times []time.Time
+	for ; !due.IsZero() && !due.After(to); due = s.Next(due) {
+		if !req.Covers(due) {
+			continue
+		}
+		if len(times) == backfill.MaxRuns {
+			return nil, fmt.Errorf("%w: end it before %s", errTooManyRuns, spec.FormatTime(due))
+		}
+		times = append(times, due.UTC())
+	}
+	return times, nil
+}
+
+// whyNotBackfill returns why running a scheduled time could repeat it, or "".
+func (d *decision) whyNotBackfill(due time.Time) string {
+	t, last := d.ledger.Find(due), d.status.LastSchedule
+	switch {
+	case d.ledger.Started(due), due.Equal(last), slices.ContainsFunc(d.sorted, func(j *spec.Child) bool { return j.Due.Equal(due) }),
+		d.ledger.Results.Has(due, spec.Failed):
+		return "already ran"
+	case t == nil && due.After(d.o.CronJob.Created) && due.Before(last), t != nil && (t.Outcome == record.SkippedElsewhere || t.Outcome == record.Unobserved):
+		return "may have run: not in the run history"
+	case t.IsFinal():
+		return ""
+	case due.After(d.anchor()) && !d.tooLate(due) && (t != nil && d.r.Queues() && d.waits(t) || !due.Before(d.sinceLastStart().Last) && d.mayCatchUp(t)):
+		return skipLeftToSchedule
+	}
+	return ""
+}
+
+// mayCatchUp reports whether the latest scheduled time can still start. Its ledger entry t may be nil.
+func (d *decision) mayCatchUp(t *record.Tick) bool {
+	return d.r.CatchUp != spec.CatchUpNone || t == nil || t.Outcome == record.Waiting || t.Outcome == record.FailedStart || t.Outcome == record.NotStarted
+}

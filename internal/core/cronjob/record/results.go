@@ -1,0 +1,68 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package record
+
+import (
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/drover-dev/drover/internal/apis/volcano/batch"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
+	"github.com/drover-dev/drover/internal/core/pipeline"
+)
+
+// ResultStored reports whether a finished Job or Volcano Job of cronJob can be deleted without losing a result that a pipeline needs.
+func ResultStored(cronJob, job metav1.Object) bool {
+	_, due, isRun := pipeline.RunOf(job)
+	l, err := DecodeLedger(cronJob.GetAnnotations()[spec.LedgerAnnotation], cronJob.GetUID())
+	if !isRun || err != nil || !l.Results.Kept {
+		return true
+	}
+	switch j := job.(type) {
+	case *batchv1.Job:
+		return l.Results.Has(due, spec.ChildFromBatch(j).Result)
+	case *batch.Job:
+		return l.Results.Has(due, spec.ChildFromVolcano(j).Result)
+	}
+	return true
+}
+
+// Results holds the scheduled times for which a Job has finished, whether it was a regular run, a backfill, a trigger or a retry.
+// It outlives the Jobs and the ledger's entries. A success outranks a failure for the same time.
+type Results struct {
+	// Kept is set once the CronJob is part of a pipeline or was triggered for a time. It is never cleared, so pruning waits for the
+	// results even before a restarted controller has seen the dependents.
+	Kept              bool
+	Succeeded, Failed TimeSet
+}
+
+// maxResultStrides limits each set to about 2 KiB, which holds years of a regular schedule.
+const maxResultStrides = 256
+
+func (r *Results) Add(due time.Time, result spec.Result) {
+	switch result {
+	case spec.Complete:
+		r.Succeeded = r.Succeeded.withAtMost(due, maxResultStrides)
+	case spec.Failed:
+		r.Failed = r.Failed.withAtMost(due, maxResultStrides)
+	default: // no result
+	}
+}
+
+func (r *Results) Has(due time.Time, result spec.Result) bool {
+	return r.Succeeded.Has(due) || result == spec.Failed && r.Failed.Has(due)
+}
+
+// merge adds the newest results of another version of the same ledger.
+func (r *Results) merge(other Results) {
+	const enough = 1000
+	r.Kept = r.Kept || other.Kept
+	for _, due := range other.Succeeded.Newest(enough) {
+		r.Add(due, spec.Complete)
+	}
+	for _, due := range other.Failed.Newest(enough) {
+		r.Add(due, spec.Failed)
+	}
+}

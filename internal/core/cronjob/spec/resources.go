@@ -1,0 +1,77 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package spec
+
+import (
+	"cmp"
+	"slices"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/drover-dev/drover/internal/apis/drover/v1alpha1"
+	"github.com/drover-dev/drover/internal/apis/volcano/batch"
+)
+
+// BackfillAnnotation holds a backfill as JSON, for older clients. On a Job, the label with this key holds the backfill's ID.
+const BackfillAnnotation = "drover.dev/backfill"
+
+func (c *CronJob) HasAccepted(object *v1alpha1.Backfill) bool {
+	return object.Status.ID > 0 && object.Status.CronJobUID == c.UID
+}
+
+// Owns reports whether a Backfill that names c is meant for it, and not for a deleted CronJob of the same name.
+func (c *CronJob) Owns(object *v1alpha1.Backfill) bool {
+	if object.Status.ID > 0 {
+		return object.Status.CronJobUID == c.UID
+	}
+	owner := metav1.GetControllerOfNoCopy(object)
+	return owner == nil || owner.Kind != "CronJob" || owner.UID == c.UID
+}
+
+// LedgerAnnotation holds the Ledger of a CronJob that Drover schedules. For batch/v1, a status write can change it, so it needs no
+// request of its own.
+const LedgerAnnotation = "drover.dev/ledger"
+
+// volcanoHistorySuffix keeps the CronJobHistory of a Volcano CronJob apart from that of a batch/v1 CronJob of the same name.
+const volcanoHistorySuffix = ".volcano"
+
+// HistoryName returns the name of the CronJob's CronJobHistory.
+func (c *CronJob) HistoryName() string {
+	if c.Volcano {
+		return c.Name + volcanoHistorySuffix
+	}
+	return c.Name
+}
+
+// BackfillTarget returns the name of the CronJob that b refers to, and whether that is a Volcano CronJob.
+func BackfillTarget(b *v1alpha1.Backfill) (name string, volcano bool) {
+	return b.Spec.CronJobRef.Name, b.Spec.CronJobRef.APIGroup == batch.GroupVersion.Group
+}
+
+// Attach sets c.History and c.Backfills from resources in c's namespace, and ignores those of other CronJobs. history may be nil.
+func (c *CronJob) Attach(history *v1alpha1.CronJobHistory, backfills []*v1alpha1.Backfill) {
+	c.History, c.Backfills = nil, nil
+	if history != nil {
+		if owner := metav1.GetControllerOfNoCopy(history); owner != nil && owner.UID == c.UID {
+			c.History = history
+		}
+	}
+	for _, b := range backfills {
+		if name, volcano := BackfillTarget(b); name == c.Name && volcano == c.Volcano {
+			c.Backfills = append(c.Backfills, b)
+		}
+	}
+	slices.SortFunc(c.Backfills, func(a, b *v1alpha1.Backfill) int {
+		return cmp.Or(a.CreationTimestamp.Compare(b.CreationTimestamp.Time), cmp.Compare(a.Name, b.Name))
+	})
+}
+
+// OwnerReference returns the reference by which c owns Drover's resources. It does not block c's deletion, which would need
+// a permission on c.
+func (c *CronJob) OwnerReference() metav1.OwnerReference {
+	version := "batch/v1"
+	if c.Volcano {
+		version = batch.GroupVersion.String()
+	}
+	return metav1.OwnerReference{APIVersion: version, Kind: "CronJob", Name: c.Name, UID: c.UID, Controller: new(true)}
+}

@@ -1,0 +1,22 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package spec
+
+import "time"
+
+// FormatTime formats a time for Plan.Because and errors.
+func FormatTime(t time.Time) string { return t.UTC().Format(time.RFC3339) }
+
+func Earlier(a, b time.Time) time.Time {
+	if b.Before(a) {
+		return b
+	}
+	return a
+}
+
+func Later(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
+}

@@ -17,7 +17,6 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/leaderelection"
-	"k8s.io/client-go/tools/leaderelection/resourcelock"
 	"k8s.io/client-go/util/retry"
 )
 
@@ -53,6 +52,12 @@ func (l Lease) requestTimeout() time.Duration { return l.Renew / 2 }
 // writeLimit is the age of the last renewal at which writes stop. The rest of the lease is left for requests in flight.
 func (l Lease) writeLimit() time.Duration { return (l.Renew + l.Duration) / 2 }
 
+// storedDuration is the duration rounded up to the whole seconds that a Lease holds. client-go rounds down: with 1.9s, a standby
+// would take over after 1s, while the leader still writes.
+func (l Lease) storedDuration() time.Duration {
+	return (l.Duration + time.Second - 1).Truncate(time.Second)
+}
+
 // ErrLeaderLost means that another replica may be the leader now. The process must exit, because its requests may still be in flight.
 var ErrLeaderLost = errors.New("lost the lease")
 
@@ -77,19 +82,15 @@ func NewElector(l Lease, rc *rest.Config, log *slog.Logger) (*Elector, error) {
 	if err != nil {
 		return nil, fmt.Errorf("reading the host name for the lease: %w", err)
 	}
-	lock := &resourcelock.LeaseLock{
-		LeaseMeta:  metav1.ObjectMeta{Namespace: l.Namespace, Name: l.Name},
-		Client:     client.CoordinationV1(),
-		LockConfig: resourcelock.ResourceLockConfig{Identity: host + "_" + string(uuid.NewUUID())},
+	lock := &fencedLock{
+		client: client.CoordinationV1().Leases(l.Namespace), meta: metav1.ObjectMeta{Namespace: l.Namespace, Name: l.Name},
+		identity: host + "_" + string(uuid.NewUUID()), maxAge: l.writeLimit(), now: time.Now, lost: make(chan struct{}),
 	}
-	e := &Elector{
-		lease: l, acquired: make(chan context.Context, 1), log: log,
-		lock: &fencedLock{Interface: lock, maxAge: l.writeLimit(), now: time.Now, lost: make(chan struct{})},
-	}
+	e := &Elector{lease: l, lock: lock, acquired: make(chan context.Context, 1), log: log}
 	// ReleaseOnCancel stays off: client-go would try to release a lost lease before it cancels the work, and that attempt can
 	// outlast the lease.
 	e.elector, err = leaderelection.NewLeaderElector(leaderelection.LeaderElectionConfig{
-		Name: l.Name, Lock: e.lock, LeaseDuration: l.Duration, RenewDeadline: l.Renew, RetryPeriod: l.Retry,
+		Name: l.Name, Lock: e.lock, LeaseDuration: l.storedDuration(), RenewDeadline: l.Renew, RetryPeriod: l.Retry,
 		Callbacks: leaderelection.LeaderCallbacks{
 			OnStartedLeading: func(held context.Context) { e.acquired <- held },
 			OnStoppedLeading: func() {},

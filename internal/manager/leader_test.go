@@ -4,12 +4,14 @@ package manager
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"io"
 	"log/slog"
 	"net/http"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -17,33 +19,57 @@ import (
 	"time"
 
 	coordinationv1 "k8s.io/api/coordination/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/rest"
 )
 
-// leaseStore stores one lease as it was last written.
+// leaseStore stores one lease, with the API server's preconditions.
 type leaseStore struct {
-	mu   sync.Mutex
-	body []byte
+	mu      sync.Mutex
+	lease   *coordinationv1.Lease
+	version int
 }
 
-// setHolder changes the lease as another replica would.
-func (s *leaseStore) setHolder(t *testing.T, holder string) {
-	t.Helper()
+// change replaces the lease as another client would. nil deletes it.
+func (s *leaseStore) change(edit func(*coordinationv1.Lease) *coordinationv1.Lease) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var lease coordinationv1.Lease
-	if err := json.Unmarshal(s.body, &lease); err != nil {
-		t.Fatal(err)
-	}
-	lease.Spec.HolderIdentity, lease.ResourceVersion = &holder, lease.ResourceVersion+"1"
-	s.body, _ = json.Marshal(lease)
+	s.putLocked(edit(s.lease))
 }
 
-func resourceVersionOf(body []byte) string {
-	var lease coordinationv1.Lease
-	_ = json.Unmarshal(body, &lease) // empty before the first write
-	return lease.ResourceVersion
+func (s *leaseStore) putLocked(lease *coordinationv1.Lease) {
+	s.version++
+	if s.lease = lease; lease != nil {
+		lease.ResourceVersion = strconv.Itoa(s.version)
+		lease.UID = cmp.Or(lease.UID, types.UID(lease.ResourceVersion))
+	}
 }
+
+func (s *leaseStore) serve(r *http.Request) (code int, body []byte) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if r.Method != http.MethodGet {
+		sent := &coordinationv1.Lease{}
+		_ = json.NewDecoder(r.Body).Decode(sent)
+		if stored := cmp.Or(s.lease, &coordinationv1.Lease{}); sent.ResourceVersion != stored.ResourceVersion {
+			return http.StatusConflict, nil
+		}
+		s.putLocked(sent)
+	}
+	if s.lease == nil {
+		return http.StatusNotFound, nil
+	}
+	body, _ = json.Marshal(s.lease)
+	return http.StatusOK, body
+}
+
+func heldBy(holder string) func(*coordinationv1.Lease) *coordinationv1.Lease {
+	return func(l *coordinationv1.Lease) *coordinationv1.Lease { l.Spec.HolderIdentity = &holder; return l }
+}
+
+func deleted(*coordinationv1.Lease) *coordinationv1.Lease { return nil }
+
+func recreated(l *coordinationv1.Lease) *coordinationv1.Lease { l.UID = ""; return l }
 
 // leaseConnection is one replica's connection to the store.
 type leaseConnection struct {
@@ -56,20 +82,9 @@ func (c *leaseConnection) RoundTrip(r *http.Request) (*http.Response, error) {
 		<-r.Context().Done()
 		return nil, r.Context().Err()
 	}
-	c.store.mu.Lock()
-	defer c.store.mu.Unlock()
-	code := http.StatusOK
-	if r.Method != http.MethodGet {
-		if body, _ := io.ReadAll(r.Body); resourceVersionOf(body) == resourceVersionOf(c.store.body) {
-			c.store.body = body
-		} else {
-			code = http.StatusConflict
-		}
-	}
-	if c.store.body == nil {
-		code = http.StatusNotFound
-	}
-	return &http.Response{StatusCode: code, Header: http.Header{"Content-Type": {"application/json"}}, Body: io.NopCloser(bytes.NewReader(c.store.body))}, nil
+	code, body := c.store.serve(r)
+	header := http.Header{"Content-Type": {"application/json"}}
+	return &http.Response{StatusCode: code, Header: header, Body: io.NopCloser(bytes.NewReader(body))}, nil
 }
 
 type candidate struct {
@@ -84,11 +99,16 @@ type candidate struct {
 // startCandidate runs an elector whose work takes linger to stop.
 func startCandidate(t *testing.T, store *leaseStore, linger time.Duration) *candidate {
 	t.Helper()
+	return startCandidateFor(t, DefaultLease("default"), store, linger)
+}
+
+func startCandidateFor(t *testing.T, lease Lease, store *leaseStore, linger time.Duration) *candidate {
+	t.Helper()
 	ctx, stop := context.WithCancel(t.Context())
 	c := &candidate{leaseConnection: leaseConnection{store: store}, stop: stop, result: make(chan error, 1)}
-	rc := &rest.Config{Host: "http://localhost", Transport: c, ContentConfig: rest.ContentConfig{ContentType: "application/json"}}
+	rc := &rest.Config{Host: "http://localhost", Transport: c, QPS: -1, ContentConfig: rest.ContentConfig{ContentType: "application/json"}}
 	var err error
-	if c.elector, err = NewElector(DefaultLease("default"), rc, slog.New(slog.DiscardHandler)); err != nil {
+	if c.elector, err = NewElector(lease, rc, slog.New(slog.DiscardHandler)); err != nil {
 		t.Fatal(err)
 	}
 	c.elector.lock.now = func() time.Time { return time.Now().Add(time.Duration(c.paused.Load())) }
@@ -148,19 +168,68 @@ func TestResumedLeaderSendsNoWriteUntilItHasRenewed(t *testing.T) {
 }
 
 func TestDeposedLeaderStopsAndNeverLeadsAgain(t *testing.T) {
-	for name, holder := range map[string]string{"held by another replica": "other", "released by another replica": ""} {
+	for name, edit := range map[string]func(*coordinationv1.Lease) *coordinationv1.Lease{
+		"held by another replica": heldBy("other"), "released by another replica": heldBy(""),
+		"deleted": deleted, "deleted and restored with the same holder": recreated,
+	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				store := &leaseStore{}
 				leader := startCandidate(t, store, time.Minute)
-				store.setHolder(t, holder)
+				store.change(edit)
 				time.Sleep(3 * time.Second)
 				if err := leader.send(t, http.MethodPost); !errors.Is(err, errLeaseStale) {
-					t.Errorf("write: got %v, want errLeaseStale", err)
+					t.Fatalf("write: got %v, want errLeaseStale", err)
 				}
 				if err := <-leader.result; !errors.Is(err, ErrLeaderLost) {
 					t.Errorf("got %v, want ErrLeaderLost", err)
 				}
+			})
+		})
+	}
+}
+
+// wantTakeoverWithoutOverlap runs until the standby may write, and fails if the leader still may.
+func wantTakeoverWithoutOverlap(t *testing.T, leader, standby *candidate) {
+	t.Helper()
+	for deadline := time.Now().Add(time.Minute); !standby.elector.lock.isFresh(); time.Sleep(10 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatal("the standby does not take over")
+		}
+	}
+	if leader.elector.lock.isFresh() {
+		t.Error("two replicas may write at once")
+	}
+}
+
+func TestStandbyWaitsForTheHolderOfADeletedLease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := &leaseStore{}
+		leader, standby := startCandidate(t, store, 0), startCandidate(t, store, 0)
+		leader.stalls.Store(1000) // so it does not notice
+		store.change(deleted)
+		wantTakeoverWithoutOverlap(t, leader, standby)
+	})
+}
+
+func TestFractionalLeaseDurationsNeverGiveTwoWriters(t *testing.T) {
+	const ms = time.Millisecond
+	for name, lease := range map[string]Lease{
+		"a fraction above whole seconds": {Duration: 2900 * ms, Renew: 2500 * ms, Retry: 200 * ms},
+		"less than a second":             {Duration: 900 * ms, Renew: 600 * ms, Retry: 100 * ms},
+		"several renewals in a second":   {Duration: 2000 * ms, Renew: 1800 * ms, Retry: 100 * ms},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				lease.Namespace, lease.Name = "default", "lease"
+				store := &leaseStore{}
+				leader, standby := startCandidateFor(t, lease, store, 0), startCandidateFor(t, lease, store, 0)
+				time.Sleep(5950 * ms)
+				if !leader.working.Load() || standby.working.Load() {
+					t.Fatal("the standby took a lease that is being renewed")
+				}
+				leader.stalls.Store(1000)
+				wantTakeoverWithoutOverlap(t, leader, standby)
 			})
 		})
 	}

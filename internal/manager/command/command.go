@@ -87,6 +87,7 @@ Exit codes: 0 stopped by a signal, 1 failed, 2 invalid usage.`,
 			}
 			log := o.newLogger(logTo)
 			klog.SetLogger(logr.FromSlogHandler(log.With("from", "client-go").Handler()))
+			o.checkNotifyConfig(log)
 			err := run(cmd.Context(), o, log)
 			if err != nil && o.LogFormat == formatJSON {
 				log.Error("Exiting", "err", err)

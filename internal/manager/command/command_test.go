@@ -7,6 +7,8 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -61,6 +63,29 @@ func TestInvalidFlagIsAUsageError(t *testing.T) {
 			_, err := parsed(strings.Fields(tc.args)...)
 			if !errors.As(err, new(usageError)) || !strings.Contains(err.Error(), tc.want) {
 				t.Errorf("error %v, want %q", err, tc.want)
+			}
+		})
+	}
+}
+
+func TestInvalidNotificationFileIsLoggedAndControllersRun(t *testing.T) {
+	dir := t.TempDir()
+	for name, text := range map[string]string{"syntax": "targets: [", "target": "targets: {ops: {url: 'smtp://mail.test'}}"} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for file, want := range map[string]string{"syntax": "the format is", "target": "targets.ops.url", "missing": "no such file"} {
+		t.Run(file, func(t *testing.T) {
+			var log bytes.Buffer
+			ran := false
+			cmd := NewCommand(&log, func(context.Context, *Options, *slog.Logger) error { ran = true; return nil })
+			cmd.SetArgs([]string{"--notify-config", filepath.Join(dir, file)})
+			if err := cmd.Execute(); err != nil || !ran {
+				t.Errorf("the controllers did not run: %v", err)
+			}
+			if !strings.Contains(log.String(), "level=ERROR") || !strings.Contains(log.String(), want) {
+				t.Errorf("the log lacks an error with %q:\n%s", want, &log)
 			}
 		})
 	}

@@ -114,11 +114,6 @@ func (o *Options) complete(f *pflag.FlagSet) error {
 	if o.LogFormat != formatText && o.LogFormat != formatJSON {
 		errs = append(errs, fmt.Errorf("--log-format: unknown value %q; use %q or %q", o.LogFormat, formatText, formatJSON))
 	}
-	if file := o.Controllers.NotifyConfig; file != "" {
-		if _, err := notify.LoadTargets(file); err != nil {
-			errs = append(errs, fmt.Errorf("--notify-config: %w", err))
-		}
-	}
 	if err := notify.CheckExternalURL(o.Controllers.ExternalURL); err != nil {
 		errs = append(errs, fmt.Errorf("--external-url: %w", err))
 	}
@@ -126,6 +121,17 @@ func (o *Options) complete(f *pflag.FlagSet) error {
 		errs = append(errs, fmt.Errorf("--liveness-sync-timeout: %v is negative; 0 disables the check", o.SyncTimeout))
 	}
 	return errors.Join(errs...)
+}
+
+// checkNotifyConfig reports an invalid or missing targets file, also in a standby. It is not fatal: a mistake in a Secret would
+// otherwise stop every Job at the next restart. The notifier reloads the file when it changes.
+func (o *Options) checkNotifyConfig(log *slog.Logger) {
+	if o.Controllers.NotifyConfig == "" {
+		return
+	}
+	if _, err := notify.LoadTargets(o.Controllers.NotifyConfig); err != nil {
+		log.Error("Some or all notifications are off until the --notify-config file is corrected; no restart is needed", "err", err)
+	}
 }
 
 func (o *Options) newLogger(w io.Writer) *slog.Logger {

@@ -8,12 +8,16 @@ import (
 	"encoding/json"
 	"maps"
 	"net/url"
+	"path"
 	"regexp"
 	"strings"
 	"time"
 )
 
-var opsgenieID = regexp.MustCompile(`^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$`)
+var (
+	opsgenieID       = regexp.MustCompile(`^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$`)
+	opsgeniePriority = regexp.MustCompile(`^(P[1-5])?$`)
+)
 
 // incidentKind returns Messages if the URL fixes the key: all workloads then share an incident, which no single recovery may resolve.
 func incidentKind(fixedKey string) Kind {
@@ -27,8 +31,10 @@ func incidentKind(fixedKey string) Kind {
 func pagerDuty(a *address) *Service {
 	key := a.segments(1)[0]
 	a.require(len(key) == 32, "the form is pagerduty://events.pagerduty.com/KEY, with an integration key of 32 characters")
-	endpoint, fixedKey, action := a.origin()+"/v2/enqueue", a.option("dedup_key"), cmp.Or(a.option("action"), "trigger")
-	severity, source, client, clientURL := cmp.Or(a.option("severity"), "error"), a.option("source"), a.option("client"), a.option("client_url")
+	endpoint, fixedKey := a.origin()+"/v2/enqueue", a.option("dedup_key")
+	// The API rejects an event with any other value, even one in another case, and that would show only at the first failure.
+	action, severity := a.choice("action", "trigger", "acknowledge", "resolve"), a.choice("severity", "error", "critical", "warning", "info")
+	source, client, clientURL := a.option("source"), a.option("client"), a.option("client_url")
 	var details any
 	if json.Unmarshal([]byte(a.option("details")), &details) != nil {
 		details = a.option("details")
@@ -73,19 +79,26 @@ func pagerDutyContexts(text string) (links, images []object) {
 	return links, images
 }
 
-// opsgenie is opsgenie://api.opsgenie.com/API_KEY. An alert's message takes 130 characters, and its description 15,000.
+// opsgenie is opsgenie://HOST/PREFIX/API_KEY. Opsgenie has no prefix, and Jira Service Management serves the same API below
+// api.atlassian.com/jsm/ops/integration. An alert's message takes 130 characters, and its description 15,000.
 func opsgenie(a *address) *Service {
-	key := a.segments(1)[0]
-	a.require(key != "", "the form is opsgenie://api.opsgenie.com/API_KEY")
-	endpoint, header := a.origin()+"/v2/alerts", map[string]string{"Authorization": "GenieKey " + key}
+	const alerts = "/v2/alerts"
+	prefix, key := path.Split(strings.TrimRight(a.Path, "/"))
+	a.require(key != "" && !strings.HasSuffix(prefix+key, alerts) && key != "integration",
+		"the form is opsgenie://api.opsgenie.com/API_KEY, or opsgenie://api.atlassian.com/jsm/ops/integration/API_KEY")
+	prefix = strings.TrimSuffix(strings.TrimRight(prefix, "/"), alerts) // the services' documentation shows the whole path
+	endpoint, header := a.origin()+prefix+alerts, map[string]string{"Authorization": "GenieKey " + key}
 	title, fixedKey, description := a.option("title"), a.option("alias"), keepStart(a.option("description"), 4000)
 	options := object{
 		"responders": opsgenieEntities(a.list("responders")), "visibleTo": opsgenieEntities(a.list("visibleto")),
 		"actions": optionalList(a.list("actions")), "tags": optionalList(a.list("tags")),
 	}
-	for _, name := range []string{"entity", "source", "priority", "note", "user"} {
+	for _, name := range []string{"entity", "source", "note", "user"} {
 		options[name] = a.option(name)
 	}
+	priority := strings.ToUpper(a.option("priority"))
+	a.require(opsgeniePriority.MatchString(priority), "option priority must be one of P1, P2, P3, P4, P5")
+	options["priority"] = priority
 	if pairs := a.list("details"); len(pairs) > 0 {
 		details := map[string]string{}
 		for _, pair := range pairs {
@@ -125,10 +138,10 @@ var labelName = regexp.MustCompile(`^[a-zA-Z_]\w*$`)
 
 // alertmanager is alertmanager+http://HOST:9093/PREFIX or alertmanager://HOST, for the API v2. $name=value adds a label.
 func alertmanager(a *address) *Service {
-	const path = "/api/v2/alerts"
+	const alertsPath = "/api/v2/alerts"
 	e := newEndpoint(a, func(name string) bool { return name == "disabletls" || strings.HasPrefix(name, "$") })
 	e.url.Scheme, _, _ = strings.Cut(a.origin(), "://")
-	e.url.Path, e.url.RawPath = strings.TrimSuffix(strings.TrimSuffix(a.Path, "/"), path)+path, ""
+	e.url.Path, e.url.RawPath = strings.TrimSuffix(strings.TrimSuffix(a.Path, "/"), alertsPath)+alertsPath, ""
 	for name := range e.fields {
 		a.require(labelName.MatchString(name), "label name %q must consist of letters, digits and '_'", name)
 	}

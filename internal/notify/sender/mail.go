@@ -16,6 +16,7 @@ import (
 
 	"github.com/wneessen/go-mail"
 	"github.com/wneessen/go-mail/smtp"
+	"k8s.io/apimachinery/pkg/util/validation"
 )
 
 // maxSubjectBytes keeps the header within the 998 bytes of RFC 5322, section 2.1.1.
@@ -37,29 +38,61 @@ type mailer struct {
 func email(a *address) *Service {
 	a.plainTextOnly("usehtml")
 	a.accept("subject", "title", "timeout")
+	name, from := splitMailbox(a.verbatim("from", "fromaddress"))
 	s := &mailer{
-		host: a.Hostname(), port: cmp.Or(a.Port(), "25"), hello: cmp.Or(a.option("clienthost"), "localhost"), user: a.user, password: a.password,
+		host: a.Hostname(), port: cmp.Or(a.Port(), "25"), user: a.user, password: a.password,
 		mechanism: a.choice("auth", "unknown", "none", "plain", "login", "crammd5", "oauth2"),
-		from:      strings.Trim(a.verbatim("from", "fromaddress"), " <>"), fromName: a.option("fromname"),
+		from:      from, fromName: cmp.Or(a.option("fromname"), name),
 		tls:      &tls.Config{ServerName: a.Hostname(), InsecureSkipVerify: a.flag(false, "skiptlsverify")},
 		startTLS: a.flag(true, "starttls", "usestarttls"), requireTLS: a.flag(false, "requirestarttls"),
 	}
 	encryption := a.choice("encryption", "auto", "none", "explicittls", "implicittls")
 	s.implicitTLS = encryption == "implicittls" || encryption == "auto" && s.port == "465"
-	if s.hello == "auto" {
-		name, _ := os.Hostname()
-		s.hello = cmp.Or(name, "localhost")
-	}
+	hostname, _ := os.Hostname() // "" is handled
+	s.hello = helloName(a.option("clienthost"), hostname, from)
 	to := splitList(a.verbatim("to", "toaddresses"), ",")
 	for i := range to {
-		to[i] = strings.Trim(to[i], "<>")
+		_, to[i] = splitMailbox(to[i])
 	}
 	a.require(s.from != "", "add the option from=ADDRESS (or fromAddress)")
 	a.require(len(to) > 0, "add the option to=ADDRESS (or toAddresses)")
-	a.require(s.from == "" || isMailAddress(s.from), "option from %s; a name goes in fromname", mailAddressRule)
+	a.require(s.from == "" || isMailAddress(s.from), "option from %s, or be NAME <ADDRESS>", mailAddressRule)
 	// One invalid address among valid ones is only that recipient's error.
 	a.require(len(to) == 0 || slices.ContainsFunc(to, isMailAddress), "option to %s; separate addresses with commas", mailAddressRule)
 	return &Service{Recipients: to, send: s.send}
+}
+
+// splitMailbox splits "NAME <ADDRESS>" or a bare address. In the name, + stands for a space, as it does in any other option.
+func splitMailbox(text string) (name, address string) {
+	i := strings.LastIndexByte(text, '<')
+	if i < 0 {
+		return "", strings.Trim(text, " >")
+	}
+	name = strings.TrimSpace(strings.ReplaceAll(text[:i], "+", " "))
+	// Removes quotes and decodes RFC 2047. A name that lacks the quotes that it needs, such as "Ops, Berlin", is taken as it is.
+	if parsed, err := netmail.ParseAddress(name + " <a@b>"); err == nil {
+		name = parsed.Name
+	}
+	return name, strings.Trim(text[i:], " <>")
+}
+
+// helloName returns the argument of EHLO, which must be a fully qualified name (RFC 5321, section 2.3.5). Google's relay closes the
+// connection after "localhost", and asks for a domain of the sender. A pod's host name has no domain.
+func helloName(option, hostname, from string) string {
+	switch option {
+	case "":
+	case "auto":
+		return cmp.Or(hostname, "localhost")
+	default:
+		return option
+	}
+	_, domain, _ := strings.Cut(from, "@")
+	for _, name := range []string{strings.ToLower(hostname), strings.ToLower(domain)} {
+		if strings.Contains(name, ".") && !strings.HasPrefix(name, "localhost.") && len(validation.IsDNS1123Subdomain(name)) == 0 {
+			return name
+		}
+	}
+	return cmp.Or(hostname, "localhost")
 }
 
 func isMailAddress(text string) bool {
@@ -104,12 +137,19 @@ func (s *mailer) send(ctx context.Context, _ *Client, to string, m *Message) err
 // compose encodes the text as quoted-printable, which has no line above 76 bytes.
 func (s *mailer) compose(to string, m *Message) (*mail.Msg, error) {
 	msg := mail.NewMsg(mail.WithNoDefaultUserAgent(), mail.WithEncoding(mail.EncodingQP))
-	if err := errors.Join(msg.FromFormat(s.fromName, qualified(s.from)), msg.To(qualified(to))); err != nil {
+	// FromFormat does not escape the name, so it rejects one with quotes.
+	from, err := netmail.ParseAddress(qualified(s.from))
+	if err != nil {
+		return nil, err
+	}
+	from.Name = oneLine(s.fromName)
+	msg.FromMailAddress(from)
+	if err := msg.To(qualified(to)); err != nil {
 		return nil, err
 	}
 	msg.Subject(keepStart(oneLine(m.Title), maxSubjectBytes))
-	if from := qualified(s.from); m.ID != "" {
-		msg.SetMessageIDWithValue(m.ID + from[strings.LastIndexByte(from, '@'):])
+	if m.ID != "" {
+		msg.SetMessageIDWithValue(m.ID + from.Address[strings.LastIndexByte(from.Address, '@'):])
 	}
 	msg.SetGenHeader("Auto-Submitted", "auto-generated") // RFC 3834: no out-of-office replies
 	msg.SetBodyString(mail.TypeTextPlain, m.text)
@@ -166,7 +206,7 @@ func (s *mailer) secure(client *smtp.Client) error {
 	}
 	err := client.Auth(auth)
 	if errors.Is(err, smtp.ErrUnencrypted) {
-		return &Error{Reason: "no TLS", Detail: "the password is not sent over an unencrypted connection; use the server's TLS port"}
+		return &Error{Reason: "no TLS", Detail: "a password or token is not sent over an unencrypted connection; use the server's TLS port"}
 	}
 	return err
 }
@@ -192,7 +232,17 @@ func (s *mailer) auth(offered []string) smtp.Auth {
 	case "crammd5":
 		return smtp.CRAMMD5Auth(s.user, s.password)
 	case "oauth2":
-		return smtp.XOAuth2Auth(s.user, s.password)
+		return encryptedOnly{smtp.XOAuth2Auth(s.user, s.password)}
 	}
 	return smtp.PlainAuth("", s.user, s.password, s.host, false)
+}
+
+// encryptedOnly gives a mechanism the rule that the library has only for PLAIN and LOGIN: without TLS, credentials go only to localhost.
+type encryptedOnly struct{ smtp.Auth }
+
+func (a encryptedOnly) Start(server *smtp.ServerInfo) (string, []byte, error) {
+	if !server.TLS && !slices.Contains([]string{"localhost", "127.0.0.1", "::1"}, server.Name) {
+		return "", nil, smtp.ErrUnencrypted
+	}
+	return a.Auth.Start(server)
 }

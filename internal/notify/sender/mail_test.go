@@ -14,20 +14,25 @@ import (
 	"net/http/httptest"
 	"net/mail"
 	"net/textproto"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
 )
+
+var envelopeSender = regexp.MustCompile(`^FROM:<[^<> ]+>( |$)`)
 
 // mailServer follows RFC 5321 and RFC 4954. The local part of a recipient selects an error.
 type mailServer struct {
 	mechanisms string // that it offers; if set, it requires one
 	startTLS   bool
 	implicit   bool
+	remote     bool // it has a loopback address that does not count as localhost
 
 	tls      *tls.Config
 	accepted chan string
 	stalled  chan struct{}
+	sawAuth  chan struct{}
 }
 
 func (s *mailServer) start(t *testing.T) (address string) {
@@ -35,7 +40,12 @@ func (s *mailServer) start(t *testing.T) (address string) {
 	source := httptest.NewTLSServer(nil) // for its certificate
 	source.Close()
 	s.tls, s.accepted, s.stalled = &tls.Config{Certificates: source.TLS.Certificates}, make(chan string, 10), make(chan struct{})
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	s.sawAuth = make(chan struct{}, 10)
+	address = "127.0.0.1:0"
+	if s.remote {
+		address = "127.0.0.2:0"
+	}
+	listener, err := net.Listen("tcp", address)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -59,6 +69,9 @@ func (s *mailServer) serve(conn net.Conn) {
 		verb, argument, _ := strings.Cut(line, " ")
 		reply := "250 ok"
 		switch {
+		case (verb == "EHLO" || verb == "HELO") && argument == "localhost" && s.remote: // as Google's relay does
+			c.PrintfLine("421 4.7.0 Try again later, closing connection. (EHLO)")
+			return
 		case verb == "EHLO" && s.startTLS:
 			reply = "250-hello\r\n250-STARTTLS\r\n250 AUTH " + s.mechanisms
 		case verb == "EHLO":
@@ -68,13 +81,14 @@ func (s *mailServer) serve(conn net.Conn) {
 			c = textproto.NewConn(tls.Server(conn, s.tls))
 			continue
 		case verb == "AUTH":
+			s.sawAuth <- struct{}{}
 			reply = s.authenticate(c, argument)
 			authenticated = reply[0] == '2'
 		case verb == "QUIT":
 			return // without a reply, which must not cause a second mail
 		case !authenticated:
 			reply = "530 authentication required"
-		case verb == "MAIL" && from == "" && strings.HasPrefix(argument, "FROM:<"):
+		case verb == "MAIL" && from == "" && envelopeSender.MatchString(argument):
 			from = argument
 		case strings.HasPrefix(line, "RCPT TO:<left@"):
 			reply = "550 no such user"
@@ -144,6 +158,67 @@ func TestMailKeepsLongLinesAndHeaders(t *testing.T) {
 	}
 	if body, _ := io.ReadAll(quotedprintable.NewReader(got.Body)); !strings.Contains(string(body), m.Log) {
 		t.Errorf("the body lacks the log:\n%s", body)
+	}
+}
+
+func TestMailSenderMayHaveADisplayName(t *testing.T) {
+	for options, want := range map[string]mail.Address{
+		"from=Drover <d@example.com>":                      {Name: "Drover", Address: "d@example.com"},
+		"fromAddress=Drover+Alerts+%3Cd+x@example.com%3E":  {Name: "Drover Alerts", Address: "d+x@example.com"},
+		"from=%22Ops,%20Berlin%22%20<d@example.com>":       {Name: "Ops, Berlin", Address: "d@example.com"},
+		"from=Büro, Köln<d@example.com>":                   {Name: "Büro, Köln", Address: "d@example.com"},
+		"from=<d@example.com>":                             {Address: "d@example.com"},
+		"from=Other <d@example.com>&fromname=Drover":       {Name: "Drover", Address: "d@example.com"},
+		"from=d@example.com&fromname=The+%22night%22+crew": {Name: `The "night" crew`, Address: "d@example.com"},
+		"from=A%0D%0ABcc:+x <d@example.com>":               {Name: "A Bcc: x", Address: "d@example.com"},
+	} {
+		t.Run(options, func(t *testing.T) {
+			server := &mailServer{}
+			if err := send(t, nil, "smtp://"+server.start(t)+"/?to=Ops <ops@example.com>&"+options, newMessage("")); err != nil {
+				t.Fatal(err)
+			}
+			sent, err := mail.ReadMessage(strings.NewReader(<-server.accepted))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got, err := mail.ParseAddress(sent.Header.Get("From")); err != nil || *got != want {
+				t.Errorf("From is %q, want %v", sent.Header.Get("From"), want)
+			}
+		})
+	}
+}
+
+func TestCredentialsReachAnotherHostOnlyOverTLS(t *testing.T) {
+	for _, mechanism := range []string{"plain", "login", "oauth2"} {
+		for transport, server := range map[string]*mailServer{
+			"encryption=none": {}, "starttls=no": {startTLS: true}, "starttls=yes": {startTLS: true}, "encryption=implicittls": {implicit: true},
+		} {
+			t.Run(mechanism+" with "+transport, func(t *testing.T) {
+				server.mechanisms, server.remote = "PLAIN LOGIN XOAUTH2", true
+				options := "from=d@example.com&to=a@x&skiptlsverify=yes&auth=" + mechanism + "&" + transport
+				err := send(t, nil, "smtp://user:"+secret+"@"+server.start(t)+"/?"+options, newMessage(""))
+				encrypted := transport == "starttls=yes" || server.implicit
+				rejection, _ := errors.AsType[*Error](err)
+				if sent := len(server.sawAuth) > 0; sent != encrypted || (err == nil) != encrypted || err != nil && rejection.Reason != "no TLS" {
+					t.Errorf("credentials sent: %t; error %v", sent, err)
+				}
+			})
+		}
+	}
+}
+
+func TestHelloNameIsFullyQualified(t *testing.T) {
+	for name, tc := range map[string]struct{ option, hostname, from, want string }{
+		"a pod takes the sender's domain":  {"", "drover-controller-x2b", "d@Example.com", "example.com"},
+		"a qualified host name is used":    {"", "batch.example.org", "d@example.com", "batch.example.org"},
+		"a placeholder is not a host name": {"", "localhost.localdomain", "d@example.com", "example.com"},
+		"a local sender has no domain":     {"", "batch", "root", "batch"},
+		"auto is the host name":            {"auto", "batch", "d@example.com", "batch"},
+		"the option wins":                  {"localhost", "batch.example.org", "d@example.com", "localhost"},
+	} {
+		if got := helloName(tc.option, tc.hostname, tc.from); got != tc.want {
+			t.Errorf("%s: got %q, want %q", name, got, tc.want)
+		}
 	}
 }
 

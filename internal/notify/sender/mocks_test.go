@@ -311,7 +311,7 @@ var mocks = map[string]mock{
 		fields: map[string]string{"value1": "one"}, text: "value2", reply: "Congratulations!",
 	},
 	"pagerduty": {
-		url: "pagerduty://events.pagerduty.com/" + secret + "?severity=critical&contexts=link:https://wiki.test", request: "POST events.pagerduty.com/v2/enqueue",
+		url: "pagerduty://events.pagerduty.com/" + secret + "?severity=Critical&contexts=link:https://wiki.test", request: "POST events.pagerduty.com/v2/enqueue",
 		fields: map[string]string{
 			"routing_key": secret, "event_action": "trigger", "dedup_key": "key", "payload.severity": "critical", "payload.source": "prod",
 			"links.0.href": link, "links.1.href": "https://wiki.test",
@@ -323,6 +323,13 @@ var mocks = map[string]mock{
 		header: map[string]string{"Authorization": "GenieKey " + secret},
 		fields: map[string]string{"alias": "key", "responders.0.name": "ops", "responders.1.username": "ann", "details.a": "b", "priority": "P1"},
 		check:  maxLength("message", 130), text: "description", characters: 15000, status: http.StatusAccepted, reply: `{"result":"Request will be processed"}`,
+	},
+	"jira service management": {
+		url:     "opsgenie://api.atlassian.com/jsm/ops/integration/" + secret + "?priority=p2",
+		request: "POST api.atlassian.com/jsm/ops/integration/v2/alerts",
+		header:  map[string]string{"Authorization": "GenieKey " + secret}, fields: map[string]string{"alias": "key", "priority": "P2"},
+		check: maxLength("message", 130), text: "description", characters: 15000,
+		status: http.StatusAccepted, reply: `{"result":"Request will be processed"}`,
 	},
 	"alertmanager": {
 		url: "alertmanager+https://alerts.test:9093/prefix/?$severity=page&@X-Scope-OrgID=" + secret, request: "POST alerts.test:9093/prefix/api/v2/alerts",

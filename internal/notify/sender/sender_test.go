@@ -180,6 +180,7 @@ func TestRecoveryResolvesTheIncident(t *testing.T) {
 	for url, want := range map[string]string{
 		"pagerduty://pd.test/" + secret:                       "/v2/enqueue resolve key",
 		"pagerduty://pd.test/" + secret + "?dedup_key=shared": "/v2/enqueue trigger shared",
+		"opsgenie://og.test/jsm/v2/alerts/" + secret:          "/jsm/v2/alerts/key/close?identifierType=alias  ",
 		"opsgenie://og.test/" + secret:                        "/v2/alerts/key/close?identifierType=alias  ",
 	} {
 		if err := send(t, c, url, Message{Title: title, Key: "key", Resolved: true}); err != nil {
@@ -254,20 +255,24 @@ func TestRecipients(t *testing.T) {
 
 func TestInvalidURLsNameTheFix(t *testing.T) {
 	for url, want := range map[string]string{
-		"hunter2":                                     "must be a URL",
-		"pigeon://hunter2@h.test":                     `unknown service "pigeon"; use one of alertmanager, bark`,
-		"smtp://u:hunter2@h.test":                     "add the option from=",
-		"smtp://h.test?from=a@x&to=b@x&useHTML=1":     "always plain text",
-		"smtp://h.test?from=a@x&to=b@x&auth=kerberos": "option auth must be one of",
-		"smtp://h.test?from=a@x&to=b@x&starttls=sure": "option starttls must be yes or no",
-		"smtp://h.test?from=a@x&to=on call@x":         "option to must have the form",
-		"smtp://h.test?from=a@x&to=b@x;c@x":           "separate addresses with commas",
-		"smtp://h.test?from=Ann%20<a@x>&to=b@x":       "a name goes in fromname",
-		"discord://hunter2@1?usrname=a":               `unknown option "usrname"`,
-		"slack://hunter2@webhook":                     "the form is slack://",
-		"telegram://1:hunter2@telegram":               "chats=CHAT",
-		"teams://hunter2.logic.azure.com/workflows/1": "teams+https://",
-		"alertmanager://h.test?$a-b=hunter2":          `label name "a-b"`,
+		"hunter2":                                          "must be a URL",
+		"pigeon://hunter2@h.test":                          `unknown service "pigeon"; use one of alertmanager, bark`,
+		"smtp://u:hunter2@h.test":                          "add the option from=",
+		"smtp://h.test?from=a@x&to=b@x&useHTML=1":          "always plain text",
+		"smtp://h.test?from=a@x&to=b@x&auth=kerberos":      "option auth must be one of",
+		"smtp://h.test?from=a@x&to=b@x&starttls=sure":      "option starttls must be yes or no",
+		"smtp://h.test?from=a@x&to=on call@x":              "option to must have the form",
+		"smtp://h.test?from=a@x&to=b@x;c@x":                "separate addresses with commas",
+		"smtp://h.test?from=Ann%20a@x&to=b@x":              "or be NAME <ADDRESS>",
+		"pagerduty://pd.test/" + secret + "?severity=high": "option severity must be one of error, critical, warning, info",
+		"pagerduty://pd.test/" + secret + "?action=page":   "option action must be one of",
+		"opsgenie://og.test/hunter2?priority=high":         "option priority must be one of",
+		"opsgenie://og.test/jsm/ops/integration/":          "/jsm/ops/integration/API_KEY",
+		"discord://hunter2@1?usrname=a":                    `unknown option "usrname"`,
+		"slack://hunter2@webhook":                          "the form is slack://",
+		"telegram://1:hunter2@telegram":                    "chats=CHAT",
+		"teams://hunter2.logic.azure.com/workflows/1":      "teams+https://",
+		"alertmanager://h.test?$a-b=hunter2":               `label name "a-b"`,
 	} {
 		if _, err := Parse(url); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%s: error %v, want %q", url, err, want)

@@ -67,12 +67,9 @@ func TestAddServerToChartOfSecondRelease(t *testing.T) {
 	c := startCluster(t, newestVersion, "serviceaccount")
 	c.helm("install", "drover", old+"/"+chart, "--create-namespace", "--set", "replicas=3")
 	c.helm("upgrade", "drover", chart, "--reuse-values")
-	const advice = "--reset-then-reuse-values"
-	if _, err := c.tryHelm("upgrade", "drover", chart, "--reuse-values", "--set", "server.enabled=true"); err == nil || !strings.Contains(err.Error(), advice) {
-		t.Fatalf("enabling the server without its default values: %v", err)
-	}
 	for _, step := range []struct{ flag, values, want string }{
-		{advice, "server.enabled=true", "3 RollingUpdate,1 Recreate,"},
+		{"--reuse-values", "server.enabled=true", "3 RollingUpdate,1 Recreate,"},
+		{"--reset-then-reuse-values", "server.enabled=true", "3 RollingUpdate,1 Recreate,"},
 		{"--reuse-values", "server.database.secretName=database,server.replicas=2", "3 RollingUpdate,2 RollingUpdate,"},
 		{"--reuse-values", "server.database.secretName=,server.replicas=1", "3 RollingUpdate,1 Recreate,"},
 	} {

@@ -20,6 +20,22 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- define "drover.controller" -}}
 {{- if dig "controller" "enabled" true .Values.AsMap }}yes{{ end }}
 {{- end }}
+{{- /*
+"yes" for a release that owns no cluster-scoped objects because chart 0.2.0 or earlier installed it with namespaces. Its operator may
+have no permission outside those namespaces, not even to look up a CRD, so absent values must not add such objects. A release that
+chart 0.3.0 has upgraded has them, and keeps them. The Deployment tells the two apart, and its annotation lasts through later upgrades.
+*/}}
+{{- define "drover.namespaceOnly" -}}
+{{- if and .Values.namespaces (not (and (hasKey .Values "installCRDs") (hasKey .Values "admissionPolicies") (hasKey .Values "flowSchema"))) }}
+{{- $live := lookup "apps/v1" "Deployment" .Release.Namespace (include "drover.name" .) }}
+{{- $early := has (dig "metadata" "labels" "helm.sh/chart" "" $live) (list "drover-0.1.0" "drover-0.2.0") }}
+{{- if or (not $live) $early (dig "metadata" "annotations" "drover.dev/namespace-only" "" $live) }}yes{{ end }}
+{{- end }}
+{{- end }}
+{{- define "drover.metricsFrom" -}}
+{{- $monitoring := dict "namespaceSelector" (dict "matchLabels" (dict "kubernetes.io/metadata.name" "monitoring")) }}
+{{- dig "networkPolicy" "metricsFrom" (list $monitoring) .Values.AsMap | toYaml }}
+{{- end }}
 {{- define "drover.serviceAccount" -}}
 {{- $name := dig "serviceAccount" "name" "" .Values.AsMap }}
 {{- if dig "serviceAccount" "create" true .Values.AsMap }}

@@ -23,12 +23,19 @@ labels:
 {{- define "drover.server.proxyName" -}}
 {{ include "drover.server.scheme" . }}:{{ include "drover.server.name" . }}:{{ include "drover.server.scheme" . }}
 {{- end }}
-{{- /* "yes" if the server is enabled. It fails for values that cannot work together. */}}
+{{- /*
+"yes" if the server is enabled. It fails for values that cannot work together. Include it before reading .Values.server: after
+--reuse-values from a chart without the server, it adds the defaults. defaults.yaml links to values.yaml, which templates cannot read.
+Other releases get none, because that would restore a value that was set to null.
+*/}}
 {{- define "drover.server" -}}
 {{- $s := .Values.server | default dict }}
 {{- if $s.enabled }}
 {{- range list "replicas" "retention" "persistence" "database" "tls" "service" "ingress" "discovery" "oidc" "actions" }}
-{{- if not (hasKey $s .) }}{{ fail (printf "server.%s is missing: upgrade with --reset-then-reuse-values instead of --reuse-values" .) }}{{ end }}
+{{- if not (hasKey $s .) }}
+{{- $s = mergeOverwrite ($.Files.Get "defaults.yaml" | fromYaml).server $s }}
+{{- $_ := set $.Values "server" $s }}
+{{- end }}
 {{- end }}
 {{- if and (gt (int $s.replicas) 1) (not $s.database.secretName) }}
 {{- fail "server.replicas above 1 needs PostgreSQL: set server.database.secretName" }}

@@ -4,7 +4,7 @@ The CRDs are templates because Helm installs a crds directory unconditionally. E
 A CRD that exists and does not belong to this release, such as Volcano's own, is left alone.
 */}}
 {{- $volcano := and (include "drover.volcano" .) (dig "installCRDs" true .Values.volcano) }}
-{{- range $directory, $install := dict "drover-crds" (dig "installCRDs" true .Values.AsMap) "volcano-crds" $volcano }}
+{{- range $directory, $install := dict "drover-crds" (dig "installCRDs" (not (include "drover.namespaceOnly" .)) .Values.AsMap) "volcano-crds" $volcano }}
 {{- if $install }}
 {{- range $path, $_ := $.Files.Glob (print $directory "/*.yaml") }}
 {{- $crd := $.Files.Get $path }}

@@ -9,6 +9,10 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels:
     {{- include "drover.chartLabels" . | nindent 4 }}
+  {{- if include "drover.namespaceOnly" . }}
+  annotations:
+    drover.dev/namespace-only: "true"
+  {{- end }}
 spec:
   replicas: {{ .Values.replicas }}
   selector:

@@ -1,5 +1,5 @@
 {{- if include "drover.controller" . }}
-{{- if dig "flowSchema" "enabled" true .Values.AsMap }}
+{{- if dig "flowSchema" "enabled" (not (include "drover.namespaceOnly" .)) .Values.AsMap }}
 # Keeps lease renewals from queueing behind Drover's own pod creations.
 apiVersion: flowcontrol.apiserver.k8s.io/v1
 kind: FlowSchema

@@ -14,8 +14,7 @@ spec:
   policyTypes: [Ingress]
   ingress:
   {{- /* A rule without peers would admit everyone. */}}
-  {{- $monitoring := dict "namespaceSelector" (dict "matchLabels" (dict "kubernetes.io/metadata.name" "monitoring")) }}
-  {{- with dig "metricsFrom" (list $monitoring) .Values.networkPolicy }}
+  {{- with include "drover.metricsFrom" . | fromYamlArray }}
   - ports:
     - port: {{ $.Values.metricsPort }}
     from:

@@ -1,7 +1,7 @@
 {{- if include "drover.controller" . }}
 {{- /* The admission policies of the kustomize base, with this release's names and namespaces. */}}
 {{- $files := list }}
-{{- if dig "admissionPolicies" "enabled" true .Values.AsMap }}
+{{- if dig "admissionPolicies" "enabled" (not (include "drover.namespaceOnly" .)) .Values.AsMap }}
 {{- $files = append $files "policies/annotation-policy.yaml" }}
 {{- if or (has "cronjob" .Values.controllers) (has "*" .Values.controllers) }}
 {{- $files = append $files "policies/pause-policy.yaml" }}

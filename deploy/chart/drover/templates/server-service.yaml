@@ -80,7 +80,7 @@ spec:
   ingress:
   - ports:
     - port: 8443
-  {{- with .Values.networkPolicy.metricsFrom }}
+  {{- with include "drover.metricsFrom" . | fromYamlArray }}
   - ports:
     - port: 9090
     from:

@@ -30,6 +30,9 @@ func TestTemplatesTolerateTheValuesOfReleasedCharts(t *testing.T) {
 			getsServerDefaults := released["server"] == nil && strings.Contains(template, `"drover.server" `)
 			for _, m := range reference.FindAllStringSubmatch(template, -1) {
 				path, guarded := m[1]+m[2], m[1]
+				if value, _ := lookUp(current, guarded); value == "" { // the field of a function's result, as in (urlParse .Values.a).host
+					path = guarded
+				}
 				if _, present := lookUp(released, path); present || getsServerDefaults && strings.HasPrefix(path, ".server") {
 					continue
 				}

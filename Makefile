@@ -10,8 +10,18 @@ demo: build ## run the examples on a temporary standalone cluster
 test: ## unit, integration and end-to-end tests
 	@hack/test.sh
 
-test-long: ## slow suites: version matrix, real workloads, packages, more kills and seeds, Kubernetes' specs on the OCI runtime
+test-long: ## slow suites: test-cluster, version matrix, real workloads, packages, more kills and seeds, Kubernetes' specs on the OCI runtime
 	@hack/test-long.sh
+
+test-cluster: ## tests on real clusters, and a soak test; needs root
+	@hack/test.sh cluster
+
+cluster: ## start a real Kubernetes cluster with the chart, and print its kubeconfig; needs root
+	@hack/build.sh ./cmd/...
+	@hack/cluster.sh up
+
+cluster-down: ## stop that cluster
+	@hack/cluster.sh down
 
 build: ## build the binaries into bin/
 	@hack/build.sh ./cmd/... ./standalone/cmd/...
@@ -49,4 +59,4 @@ help: ## list the targets
 
 -include hack/dist.mk
 
-.PHONY: demo test test-long build unit unit-standalone integration e2e upstream-e2e differential bench fuzz lint generate verify clean help
+.PHONY: demo test test-long test-cluster cluster cluster-down build unit unit-standalone integration e2e upstream-e2e differential bench fuzz lint generate verify clean help

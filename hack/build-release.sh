@@ -12,6 +12,11 @@ flock 9
 source=$(mktemp -d bin/.source.XXXXXX)
 trap 'rm -rf "$source"' EXIT
 git archive "$commit" | tar -x -C "$source"
+if [[ -d $source/standalone ]]; then # the first two releases had one module
+	"$source/hack/build.sh" ./cmd/... ./standalone/cmd/...
+	mv "$source/bin" "$out"
+	exit
+fi
 # While the release stores data through the same versions of Kubernetes and etcd, today's module file saves compiling them again.
 storage() { grep -oE '(k8s.io/kubernetes|go.etcd.io/etcd/server/v3|go.etcd.io/bbolt) v[^ ]+' "$1" | sort; }
 if [[ $(storage standalone/go.mod) == "$(storage "$source/go.mod")" ]]; then

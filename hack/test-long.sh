@@ -7,6 +7,7 @@ code=0
 long() { go test -C "$1" -count=1 -vet=off -timeout 60m "${@:2}" || code=1; } # module, arguments of go test
 
 hack/test.sh long || code=1 # also builds the binaries
+hack/test.sh cluster || code=1
 long . ./internal/controller/{job,cronjob,vcjob,gang} -seeds 1000
 long . ./internal/controller/cronjob -run AYearOfAPipeline -years 10
 long . ./test/faults -long

@@ -38,26 +38,27 @@ unit-standalone() { (cd standalone && run unit-standalone -race -timeout 20m $(r
 integration() {
 	local code=0
 	(cd standalone && run integration-standalone -timeout 30m $(with_tests ./... | grep -E "$heavy" | grep -v /test/differential)) || code=$?
-	run integration -timeout 30m $(with_tests ./test/... | grep -v -E '/test/(e2e|long)') || code=$?
+	run integration -timeout 30m $(with_tests ./test/... | grep -v -E '/test/(e2e|long|cluster)') || code=$?
 	run integration-job -tags integration -run WithAPIServer ./internal/controller/job || code=$?
 	return "$code"
 }
 e2e() { run e2e -timeout 40m -parallel 8 ./test/e2e/...; }
 long() { run long -timeout 120m -p 1 ./test/long/...; }
+cluster() { run cluster -timeout 180m -p 1 -parallel 3 ./test/cluster/...; }
 
 # Compiles what the later suites need. They report any errors themselves.
 precompile() {
 	for module in . standalone; do
 		(cd $module && go list "$toolexec" -race -test -deps -export $(race_packages)) || true
 	done
-	for release in 528fb0f 7fc41fb; do
+	for release in 528fb0f 7fc41fb 4c8c9ba; do
 		nice -n 19 hack/build-release.sh $release || true
 	done
 }
 
 for suite; do
-	if [[ ! $suite =~ ^(unit|unit-standalone|integration|e2e|long)$ ]]; then
-		echo "hack/test.sh: unknown suite $suite; use unit, unit-standalone, integration, e2e or long" >&2
+	if [[ ! $suite =~ ^(unit|unit-standalone|integration|e2e|long|cluster)$ ]]; then
+		echo "hack/test.sh: unknown suite $suite; use unit, unit-standalone, integration, e2e, long or cluster" >&2
 		exit 2
 	fi
 done

@@ -44,7 +44,7 @@ func TestHandoverCommands(t *testing.T) {
 		"adopt a Volcano CronJob":         {nil, "adopt cronvcjob/c", "only batch/v1", "false,,"},
 		"adopt nothing":                   {nil, "adopt", "specify either", "false,,"},
 		"release":                         {options{suspended, marked}, "release c", "c released", "false,,"},
-		"release keeps a suspension":      {options{suspended, marked, paused}, "release c", "c released", "true,,"},
+		"release keeps the pause":         {options{suspended, marked, paused}, "release c", "c released", "true,,true"},
 		"release resumes nothing":         {options{suspended}, "release --all", "not adopted", "true,,"},
 		"release with one run owed":       {behind("latest"), "release c", "c released", "false,,"},
 		"release would drop runs":         {behind("all"), "release c", "02:00:00Z is still waiting", "true,drover,"},

@@ -311,14 +311,24 @@ func (r *backfillRun) report(ctx context.Context, ref workload.Ref) error {
 		if b.Blocked.Has(due) {
 			job = "no Job, because " + whyBlocked(due)
 		}
-		fmt.Fprintf(out, "  failed  %s  %s\n", due.Format(time.RFC3339), job)
+		result := "failed"
+		if b.Unknown.Has(due) {
+			result, job = "unknown", job+" was deleted before Drover saw its result"
+		}
+		fmt.Fprintf(out, "  %s  %s  %s\n", result, due.Format(time.RFC3339), job)
+	}
+	if r.Wait && b.FailedRuns() == 0 && len(b.Failed) > 0 {
+		return &cmdutil.Error{
+			Err: fmt.Errorf("the result of %s is unknown; check the output before you repeat one", english.Plural(len(b.Failed), "run", "")),
+			Try: []string{r.Factory.Line("trigger %s --for %s", ref.Arg(), b.Failed[0].Format(time.RFC3339))},
+		}
 	}
 	if r.Wait && len(b.Failed) > 0 {
 		flags := "--failed"
 		if len(b.Blocked) > 0 {
 			flags += " --with-upstream"
 		}
-		return fmt.Errorf("%s failed; use %s to repeat the failed times", english.Plural(len(b.Failed), "run", ""), flags)
+		return fmt.Errorf("%s failed; use %s to repeat the failed times", english.Plural(b.FailedRuns(), "run", ""), flags)
 	}
 	return nil
 }

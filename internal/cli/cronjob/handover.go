@@ -134,7 +134,8 @@ func patchFor(cron *batchv1.CronJob, adopt bool) *unstructured.Unstructured {
 	if adopt {
 		annotations[spec.AnnotationScheduledBy] = spec.ScheduledByDrover
 	}
-	if adopt && suspended {
+	// A released CronJob keeps its pause too, or the next sync of a manifest that adopts it would restart it.
+	if suspended && (adopt || spec.IsAdopted(cron)) {
 		annotations[spec.AnnotationSuspend] = "true"
 	} else if metav1.HasAnnotation(cron.ObjectMeta, spec.AnnotationSuspend) {
 		annotations[spec.AnnotationSuspend] = nil

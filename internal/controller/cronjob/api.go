@@ -31,6 +31,12 @@ type cronAPI[C, J apiObject] interface {
 	DeleteJobWithPods(ctx context.Context, namespace, name string, uid types.UID) error
 }
 
+// holdAPI holds the requests for Jobs that have spec.RecordFinalizer; see package jobhold.
+type holdAPI interface {
+	ReleaseJob(ctx context.Context, namespace, name string, uid types.UID) error
+	StopJob(ctx context.Context, namespace, name string, uid types.UID) error
+}
+
 // cronClient is the cronAPI of batch/v1 on a real API server.
 type cronClient struct {
 	client kubernetes.Interface

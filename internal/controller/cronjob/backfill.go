@@ -46,13 +46,28 @@ func (s *cronSync[C, J]) syncBackfills(ctx context.Context) error {
 	if err := s.writeHistory(ctx, ""); err != nil {
 		return err
 	}
+	return cmp.Or(s.mirrorBackfill(ctx), advanceErr)
+}
+
+// mirrorBackfill copies the progress to the CronJob's annotation, on which older clients wait and from which an older controller
+// would continue after a rollback.
+func (s *cronSync[C, J]) mirrorBackfill(ctx context.Context) error {
+	mirror := backfill.Mirror(s.facts)
+	if mirror == s.facts.Annotations[spec.BackfillAnnotation] {
+		return nil
+	}
 	if s.role == spec.Observer {
-		return advanceErr
+		if !backfill.IsMirrorOwed(s.facts) {
+			return nil
+		}
+		now := s.c.clock.Now()
+		if at := cronjob.QuietAt(s.observe(now)); at.After(now) {
+			s.state.wakeBackfill(at)
+			return nil
+		}
+		s.c.invalidate(s.key, reconcile.Low) // it may be done with this CronJob
 	}
-	if mirror := backfill.Mirror(s.facts); mirror != s.facts.Annotations[spec.BackfillAnnotation] {
-		return cmp.Or(s.store(ctx, s.facts.Status, spec.BackfillAnnotation, mirror), advanceErr)
-	}
-	return advanceErr
+	return s.store(ctx, s.facts.Status, spec.BackfillAnnotation, mirror)
 }
 
 // advanceResource advances the running Backfill.
@@ -177,15 +192,22 @@ func (s *cronSync[C, J]) startBackfillJobs(ctx context.Context, b *backfill.Stat
 	return nil
 }
 
-// resultOf returns the result of a Job that has been created, and Gone if it was deleted without one.
+// resultOf returns the result of a Job that has been created, Gone if it was deleted while it ran, and Unknown if it
+// disappeared unseen.
 func (s *cronSync[C, J]) resultOf(ctx context.Context, name string) (spec.Result, error) {
 	if job, known := s.knownJob(name); known {
+		if job.Deleting && !job.Finished() { // its finalizer waits for this result
+			return spec.Gone, nil
+		}
 		return job.Result, nil
 	}
 	job, err := s.c.api.Job(ctx, s.facts.Namespace, name)
 	if apierrors.IsNotFound(err) {
+		if s.state.wasStopped(name) {
+			return spec.Gone, nil
+		}
 		last, _ := s.knownJob(name) // its delete event may have arrived meanwhile
-		return cmp.Or(last.Result, spec.Gone), nil
+		return cmp.Or(last.Result, spec.Unknown), nil
 	}
 	if err != nil {
 		return "", fmt.Errorf("reading backfill Job %s: %w", name, err)

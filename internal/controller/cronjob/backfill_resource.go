@@ -46,10 +46,6 @@ func (s *cronSync[C, J]) importBackfill(ctx context.Context) (pending bool, err 
 		err = withHint(fmt.Errorf("creating Backfill %s: %w", create.Name, err))
 		s.c.events.Event(s.cron, corev1.EventTypeWarning, "BackfillBlocked", err.Error())
 		return true, err
-	case s.role == spec.Observer:
-		s.c.events.Event(s.cron, corev1.EventTypeWarning, "BackfillImported", fmt.Sprintf(
-			"The progress is in Backfill %s. The annotation %s is not updated, because the built-in controller schedules this CronJob: "+
-				`upgrade the drover CLI to use "backfill --wait"`, create.Name, spec.BackfillAnnotation))
 	default:
 		s.c.events.Event(s.cron, corev1.EventTypeNormal, "BackfillImported", "The progress is in Backfill "+create.Name)
 	}

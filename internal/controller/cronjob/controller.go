@@ -21,6 +21,7 @@ import (
 	"github.com/drover-dev/drover/internal/apis/drover/v1alpha1"
 	"github.com/drover-dev/drover/internal/controller/informers"
 	"github.com/drover-dev/drover/internal/controller/reconcile"
+	"github.com/drover-dev/drover/internal/kubeclient/jobhold"
 	"github.com/drover-dev/drover/internal/kubeclient/statuswriter"
 )
 
@@ -60,12 +61,13 @@ type Controller[C, J apiObject] struct {
 	kind   cronKind[C, J]
 	cfg    Config
 	api    cronAPI[C, J]
+	holds  holdAPI // nil for Volcano
 	events reconcile.EventSink
 	clock  clock.WithTicker
 	log    *slog.Logger
 
 	crons        cache.Indexer
-	jobs         cache.Indexer // has the index jobsOfCronJob
+	jobs         cache.Indexer // has the indexes jobsOfCronJob and heldJobs
 	histories    resource[*v1alpha1.CronJobHistory]
 	backfills    resource[*v1alpha1.Backfill] // has the index backfillsOfCronJob
 	synced       []cache.InformerSynced
@@ -90,6 +92,7 @@ func New(cfg Config, client kubernetes.Interface, caches *informers.KubeCaches, 
 	}
 	status := statuswriter.New(client.BatchV1().RESTClient(), "cronjobs")
 	c := newController(batchCronKind(), cfg, cronClient{client, status}, events, clk, log)
+	c.holds = jobhold.Client{Kube: client}
 	crons, jobs := caches.CronJobs(), caches.Jobs()
 	var slim informers.CacheTransformer // the Job controller sets the same transform
 	if err := errors.Join(jobs.SetTransform(slim.Job), crons.SetTransform(slim.CronJob)); err != nil {

@@ -25,6 +25,11 @@ func (k cronKind[C, J]) indexers() cache.Indexers {
 			return []string{key}, nil
 		}
 		return nil, nil
+	}, heldJobs: func(o any) ([]string, error) {
+		if k.isHeld(o.(J)) {
+			return []string{k.holderKey(o.(J))}, nil
+		}
+		return nil, nil
 	}}
 }
 
@@ -69,7 +74,16 @@ func (c *Controller[C, J]) addHandlers(crons, jobs cache.SharedIndexInformer) er
 	if err != nil {
 		return fmt.Errorf("watching CronJobs: %w", err)
 	}
-	jobHandler, err := jobs.AddEventHandler(reconcile.HandlerOf(c.enqueueOwner, c.childUpdated, c.childDeleted))
+	handler := reconcile.HandlerOf(c.enqueueOwner, c.childUpdated, c.childDeleted)
+	jobHandler, err := jobs.AddEventHandler(cache.ResourceEventHandlerFuncs{
+		AddFunc: func(o any) { handler.OnAdd(o, false) }, UpdateFunc: handler.OnUpdate,
+		DeleteFunc: func(o any) {
+			if j, isFinalState := o.(J); isFinalState {
+				c.childStopped(j)
+			}
+			handler.OnDelete(o)
+		},
+	})
 	if err != nil {
 		return fmt.Errorf("watching the Jobs of CronJobs: %w", err)
 	}
@@ -103,7 +117,7 @@ func (c *Controller[C, J]) cronUpdated(before, after C) {
 //
 // Differs: upstream syncs the CronJob whenever a Job's counters change.
 func (c *Controller[C, J]) childUpdated(before, after J) {
-	if c.kind.cronJobOf(before) == nil && c.kind.cronJobOf(after) == nil && c.kind.repeatOf(after) == "" {
+	if c.kind.cronJobOf(before) == nil && c.kind.cronJobOf(after) == nil && c.kind.repeatOf(after) == "" && !c.kind.isHeld(after) {
 		return
 	}
 	b, a := c.kind.child(before), c.kind.child(after)
@@ -113,6 +127,15 @@ func (c *Controller[C, J]) childUpdated(before, after J) {
 	}
 	if a != b {
 		c.enqueueOwner(after)
+	}
+}
+
+// childStopped remembers a backfill Job that was deleted while it ran. j must be its final state: after a gap in the watch, a Job
+// that the cache last showed as running may have succeeded.
+func (c *Controller[C, J]) childStopped(j J) {
+	child := c.kind.child(j)
+	if state := c.states.Get(c.ownerKey(j)); state != nil && state.uid == child.Controller && !child.Finished() && child.Manual {
+		state.addStopped(child.Name)
 	}
 }
 
@@ -129,6 +152,9 @@ func (c *Controller[C, J]) childDeleted(j J) {
 }
 
 func (c *Controller[C, J]) enqueueOwner(j J) {
+	if c.kind.isHeld(j) { // even without a CronJob
+		c.queue.Add(c.kind.holderKey(j))
+	}
 	key := c.ownerKey(j)
 	if key == "" {
 		return

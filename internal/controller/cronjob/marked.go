@@ -30,7 +30,8 @@ func (c *Controller[C, J]) roleFor(cron *spec.CronJob, memory *cronjob.Memory) (
 	if role := c.role(cron); role != spec.Observer || c.optedIn.Load().Has(cron.Namespace) {
 		return role, true
 	}
-	if cronjob.HasBackfillWork(cron) || c.cfg.Dependencies.hasDependents(c.stepKey(cron.Namespace+"/"+cron.Name)) {
+	key := cron.Namespace + "/" + cron.Name
+	if cronjob.HasBackfillWork(cron) || c.cfg.Dependencies.hasDependents(c.stepKey(key)) || len(c.heldBy(key)) > 0 {
 		return spec.Observer, true
 	}
 	// The CronJobHistory of a released CronJob is written once, to record Drover's last runs and the release itself.

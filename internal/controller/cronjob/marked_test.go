@@ -219,7 +219,7 @@ func TestAdoptedCronJobLeavesFinishedJobsToTheBuiltInController(t *testing.T) {
 	same(t, "confirmed", true, record.AdoptionConfirmed(spec.FromBatch(w.cron())))
 	w.takeRequests()
 	w.pass(time.Minute)
-	same(t, "requests of a start", "GET cronjob, POST job, PUT cronjob status", w.takeRequests())
+	same(t, "requests of a start", "GET cronjob, POST job, PUT cronjob status, PATCH job", w.takeRequests())
 	w.builtInCompletes(jobAt("c", "12:01:00"))
 	w.deliverCrons(math.MaxInt) // the Job cache still shows the Job running
 	w.work(10)

@@ -33,6 +33,7 @@ type cronState[C apiObject] struct {
 
 	mu      sync.Mutex
 	deleted []spec.Child // finished Jobs that were deleted since the last decision
+	stopped []string     // names of the latest manual Jobs that were deleted while they ran
 
 	// The remaining fields belong to the worker that syncs the key.
 
@@ -40,13 +41,14 @@ type cronState[C apiObject] struct {
 	rules       *spec.Rules
 	rulesFrom   rulesSource
 	memory      cronjob.Memory
-	wakeAt      time.Time // of the next decision; zero if none is planned
-	writeAt     time.Time // of a delayed write; zero if none is planned
-	deniedUntil time.Time // before which a denied write of the CronJobHistory is not repeated
-	afterWrite  bool      // decide again once the status is written
+	wakeAt      time.Time   // of the next decision; zero if none is planned
+	writeAt     time.Time   // of a delayed write; zero if none is planned
+	deniedUntil time.Time   // before which a denied write of the CronJobHistory is not repeated
+	released    []types.UID // Jobs that have lost their finalizer, which the cache still shows
+	afterWrite  bool        // decide again once the status is written
 
 	backfills       map[types.UID]*v1alpha1.Backfill // versions that are newer than the cache
-	backfillAt      time.Time                        // when a Backfill can continue; zero if none
+	backfillAt      time.Time                        // when a Backfill can continue or a hold ends; zero if none
 	pruned          []spec.Child                     // backfill Jobs taken from deleted, until their backfill has recorded them
 	reportedBlocked bool                             // the event for a backfill that lacks the CRDs was emitted
 }
@@ -66,6 +68,18 @@ func (s *cronState[C]) addDeleted(j spec.Child) {
 	defer s.mu.Unlock()
 	j.Deleting = true
 	s.deleted = append(s.deleted, j)
+}
+
+func (s *cronState[C]) addStopped(name string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.stopped = append(s.stopped[max(0, len(s.stopped)-maxPrunedJobs):], name)
+}
+
+func (s *cronState[C]) wasStopped(name string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Contains(s.stopped, name)
 }
 
 func (s *cronState[C]) deletedJobs() []spec.Child {

@@ -61,7 +61,7 @@ func (s *cronSync[C, J]) writeIfDue(ctx context.Context) error {
 	return nil
 }
 
-// write stores the status and the run history. An observer never writes to the CronJob.
+// write stores the status and the run history. An observer writes only the CronJobHistory.
 func (s *cronSync[C, J]) write(ctx context.Context, r cronjob.Record) (err error) {
 	if s.role == spec.Observer {
 		err = s.writeHistory(ctx, r.Ledger)

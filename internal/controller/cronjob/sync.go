@@ -3,6 +3,7 @@
 package cronjob
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/drover-dev/drover/internal/apis/drover/v1alpha1"
+	"github.com/drover-dev/drover/internal/controller/informers"
 	"github.com/drover-dev/drover/internal/controller/reconcile"
 	"github.com/drover-dev/drover/internal/core/cronjob"
 	"github.com/drover-dev/drover/internal/core/cronjob/record"
@@ -49,6 +51,12 @@ type cronSync[C, J apiObject] struct {
 
 // sync decides what a CronJob needs, does it, writes the status and sets the next alarm.
 func (c *Controller[C, J]) sync(ctx context.Context, key string) error {
+	// A failure must not hold up the schedule of a CronJob that was created again.
+	orphanErr := c.releaseOrphans(ctx, key)
+	return cmp.Or(c.syncCronJob(ctx, key), orphanErr)
+}
+
+func (c *Controller[C, J]) syncCronJob(ctx context.Context, key string) error {
 	s := c.beginSync(key)
 	if s == nil {
 		c.states.Delete(key)
@@ -71,6 +79,8 @@ func (c *Controller[C, J]) sync(ctx context.Context, key string) error {
 		if err = s.writeIfDue(ctx); err == nil {
 			err = s.syncBackfills(ctx)
 		}
+		// Also after a failed write, so that the pods of a deleted Job stop.
+		err = cmp.Or(err, s.syncHolds(ctx))
 		s.setAlarm(s.state.writeAt, s.state.backfillAt)
 	}
 	switch {
@@ -172,6 +182,7 @@ func (s *cronSync[C, J]) observe(now time.Time) cronjob.Observed {
 		CronJob: s.facts, Rules: state.rules, Memory: state.memory, Now: now, Awake: *c.awake.Load(), Options: c.kind.options,
 		Children: c.cachedJobs(s.facts), Steps: c.cfg.Dependencies.in(s.facts.Namespace), HasDependents: c.cfg.Dependencies.hasDependents(c.stepKey(s.key)),
 	}
+	o.CannotStore = s.role == spec.Observer && c.histories.in(s.facts.Namespace) == informers.Missing
 	if state.since.After(o.Awake) {
 		o.Awake = state.since
 	}

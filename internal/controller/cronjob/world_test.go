@@ -3,6 +3,7 @@
 package cronjob
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -81,6 +82,7 @@ func (w *cronWorld) start() {
 		w.c.queue.ShutDown()
 	}
 	w.c = newController(batchCronKind(), w.cfg, auditedCronAPI{simulatedCronAPI{w.cluster}, w}, w, w.clock, slog.New(slog.DiscardHandler))
+	w.c.holds = simulatedCronAPI{w.cluster}
 	w.retries = newAlarms()
 	w.cronCache = cache.NewIndexer(cache.MetaNamespaceKeyFunc, cache.Indexers{})
 	w.jobCache = cache.NewIndexer(cache.MetaNamespaceKeyFunc, batchCronKind().indexers())
@@ -188,6 +190,7 @@ func (w *cronWorld) deliverJobs(n int) {
 		switch {
 		case ch.Deleted:
 			reconciletest.Must(w.t, w.jobCache.Delete(j))
+			w.c.childStopped(j)
 			w.c.childDeleted(j)
 		case exists:
 			reconciletest.Must(w.t, w.jobCache.Update(j))
@@ -439,7 +442,7 @@ func withAnnotation(key, value string) func(*batchv1.CronJob) {
 	return func(c *batchv1.CronJob) { metav1.SetMetaDataAnnotation(&c.ObjectMeta, key, value) }
 }
 
-// auditedCronAPI fails the test if Drover writes to a CronJob that the built-in controller schedules.
+// auditedCronAPI fails the test if Drover writes to a CronJob while the built-in controller may be starting a run of it.
 type auditedCronAPI struct {
 	simulatedCronAPI
 
@@ -447,7 +450,10 @@ type auditedCronAPI struct {
 }
 
 func (a auditedCronAPI) StoreCronStatus(ctx context.Context, before, after *batchv1.CronJob) (string, error) {
-	if a.w.cfg.Marked && !spec.IsAdopted(before) {
+	facts := spec.FromBatch(before)
+	since := cmp.Or(facts.Status.LastSchedule, facts.Created)
+	schedule := cronjob.Read(facts, time.LoadLocation, time.UTC).Schedule
+	if a.w.cfg.Marked && !facts.Adopted && !facts.Spec.Suspend && schedule.Between(since, a.w.clock.Now()).Count > 0 {
 		a.w.t.Errorf("write to %s, which the built-in controller schedules", before.Name)
 	}
 	return a.simulatedCronAPI.StoreCronStatus(ctx, before, after)
@@ -474,4 +480,12 @@ func (a simulatedCronAPI) CreateJob(_ context.Context, j *batchv1.Job) (*batchv1
 
 func (a simulatedCronAPI) DeleteJobWithPods(_ context.Context, namespace, name string, uid types.UID) error {
 	return a.DeleteJobBackground(namespace, name, uid)
+}
+
+func (a simulatedCronAPI) ReleaseJob(_ context.Context, namespace, name string, uid types.UID) error {
+	return a.RemoveJobFinalizer(namespace, name, uid, spec.RecordFinalizer)
+}
+
+func (a simulatedCronAPI) StopJob(_ context.Context, namespace, name string, uid types.UID) error {
+	return a.DeleteJobForeground(namespace, name, uid)
 }

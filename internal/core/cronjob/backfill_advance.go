@@ -57,6 +57,7 @@ func AdvanceBackfill(o Observed, b *backfill.State, created time.Time) (plan Bac
 	}
 	for _, due := range b.Pending[:max(0, min(len(b.Pending), b.MaxParallel-len(b.Active), o.Options.MaxStarts))] {
 		start := spec.Start{Name: b.JobName(o.CronJob.Name, due), Due: due.In(o.Rules.Zone), Backfill: b.ID}
+		start.Hold = o.Rules.Role != spec.Sole
 		if isSkipped(due) || check(due).Cause != nil {
 			break
 		}

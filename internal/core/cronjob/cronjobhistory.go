@@ -17,7 +17,7 @@ import (
 
 // HasBackfillWork reports whether a controller has anything to do or to record for c's backfills.
 func HasBackfillWork(c *spec.CronJob) bool {
-	if b, _ := backfill.FromAnnotation(c); !b.Done() && !backfill.WasImported(c, &b) {
+	if b, _ := backfill.FromAnnotation(c); !b.Done() && !backfill.WasImported(c, &b) || backfill.IsMirrorOwed(c) {
 		return true
 	}
 	return len(c.Backfills) > 0 && NextHistory(c, spec.Observer, "") != nil || slices.ContainsFunc(c.Backfills, func(object *v1alpha1.Backfill) bool {

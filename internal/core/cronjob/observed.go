@@ -34,6 +34,9 @@ type Observed struct {
 
 	Steps         graph.Steps // the other CronJobs of its namespace; called only if it has upstreams
 	HasDependents bool        // another CronJob names it as an upstream
+
+	// CannotStore means that an Observer has no CronJobHistory to write, so that no result will ever be stored.
+	CannotStore bool
 }
 
 // Options holds the limits and event texts of decisions.

@@ -48,7 +48,7 @@ func (d *decision) start() {
 	}
 	n := min(freeSlots, len(due), d.o.Options.MaxStarts)
 	for _, at := range due[:n] {
-		start := spec.Start{Name: spec.JobName(d.o.CronJob.Name, at), Due: at.In(d.r.Zone)}
+		start := spec.Start{Name: spec.JobName(d.o.CronJob.Name, at), Due: at.In(d.r.Zone), Hold: d.needsHold(n)}
 		if d.r.RunEnv {
 			g, self := d.pipeline()
 			start.Date = g.RunDate(self, at)

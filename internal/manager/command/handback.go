@@ -16,12 +16,13 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes"
-	typedbatchv1 "k8s.io/client-go/kubernetes/typed/batch/v1"
 	"k8s.io/client-go/util/retry"
 	"k8s.io/utils/ptr"
 	"sigs.k8s.io/yaml"
 
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/core/job"
+	"github.com/drover-dev/drover/internal/kubeclient/jobhold"
 )
 
 const removeTrackingFinalizer = `{"metadata":{"$deleteFromPrimitiveList/finalizers":["` + batchv1.JobTrackingFinalizer + `"]}}`
@@ -74,8 +75,10 @@ func handBack(ctx context.Context, kube kubernetes.Interface, namespace, name st
 	if err != nil {
 		return err
 	}
-	if len(old.Finalizers) > 0 {
-		return fmt.Errorf("its finalizer %s would keep its name in use; remove that first", old.Finalizers[0])
+	for _, finalizer := range old.Finalizers {
+		if finalizer != spec.RecordFinalizer {
+			return fmt.Errorf("its finalizer %s would keep its name in use; remove that first", finalizer)
+		}
 	}
 	list, err := pods.List(ctx, metav1.ListOptions{LabelSelector: metav1.FormatLabelSelector(old.Spec.Selector)})
 	if err != nil {
@@ -100,7 +103,8 @@ func handBack(ctx context.Context, kube kubernetes.Interface, namespace, name st
 	}
 	finishing, cancel := context.WithTimeout(context.WithoutCancel(ctx), restoreTimeout) // Ctrl-C must not lose the Job
 	defer cancel()
-	if err := replaceJob(finishing, jobs, old, replacement); err != nil {
+	replacement.Finalizers = nil
+	if err := replaceJob(finishing, kube, old, replacement); err != nil {
 		return fmt.Errorf("%w; the replacement and its progress are saved in %s", err, backup)
 	}
 	errs := []error{os.Remove(backup)}
@@ -136,12 +140,18 @@ func saveManifest(j *batchv1.Job) (path string, err error) {
 }
 
 // replaceJob deletes old and creates replacement. A create drops the status, so the Job stays suspended until its progress is stored.
-func replaceJob(ctx context.Context, jobs typedbatchv1.JobInterface, old, replacement *batchv1.Job) error {
+func replaceJob(ctx context.Context, kube kubernetes.Interface, old, replacement *batchv1.Job) error {
+	jobs := kube.BatchV1().Jobs(old.Namespace)
 	err := jobs.Delete(ctx, old.Name, metav1.DeleteOptions{
 		Preconditions: metav1.NewRVDeletionPrecondition(old.ResourceVersion).Preconditions, PropagationPolicy: ptr.To(metav1.DeletePropagationBackground),
 	})
 	if err != nil {
 		return fmt.Errorf("deleting it: %w", err)
+	}
+	if len(old.Finalizers) > 0 {
+		if err := (jobhold.Client{Kube: kube}).ReleaseJob(ctx, old.Namespace, old.Name, old.UID); err != nil {
+			return fmt.Errorf("removing its finalizer: %w", err)
+		}
 	}
 	suspended := replacement.DeepCopy()
 	suspended.Spec.Suspend = ptr.To(true)

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -23,6 +24,7 @@ import (
 	"github.com/drover-dev/drover/internal/core/cronjob/backfill"
 	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/core/job"
+	"github.com/drover-dev/drover/internal/kubeclient/jobhold"
 	"github.com/drover-dev/drover/internal/webhook"
 )
 
@@ -42,6 +44,7 @@ func newPrepareUninstall(o *Options) *cobra.Command {
 		Short: "Stop assigning new Jobs to Drover and list the objects that still depend on it",
 		Long: `Disable the namespace opt-in webhook, then list the unfinished Jobs and the CronJobs that depend on Drover.
 A Job's spec.managedBy is immutable, so no other controller can finish it. This command deletes nothing.
+Once nothing depends on Drover, it removes the finalizer ` + spec.RecordFinalizer + ` from all Jobs.
 Opt-in stays disabled while you wait for those Jobs, unless you pass --restore-opt-in.
 Pass --opt-in-webhook-name= (empty) for an installation without that webhook.
 
@@ -124,7 +127,11 @@ func reportDependents(ctx context.Context, kube kubernetes.Interface, o *Options
 		namespaces = []string{metav1.NamespaceAll}
 	}
 	found := false
+	var held []*batchv1.Job
 	report := func(object runtime.Object) error {
+		if j, ok := object.(*batchv1.Job); ok && slices.Contains(j.Finalizers, spec.RecordFinalizer) {
+			held = append(held, j.DeepCopy())
+		}
 		if line := describeDependent(object); line != "" {
 			found = true
 			fmt.Fprintln(out, line)
@@ -147,6 +154,12 @@ func reportDependents(ctx context.Context, kube kubernetes.Interface, o *Options
 	}
 	if found {
 		return errDependents
+	}
+	// Not before: while Drover still schedules a CronJob, the finalizer may be all that keeps a run from starting again.
+	for _, j := range held {
+		if err := (jobhold.Client{Kube: kube}).ReleaseJob(ctx, j.Namespace, j.Name, j.UID); err != nil {
+			return fmt.Errorf("removing the finalizer of Job %s/%s: %w", j.Namespace, j.Name, err)
+		}
 	}
 	fmt.Fprintln(out, "No Job or CronJob is assigned to Drover.")
 	return nil

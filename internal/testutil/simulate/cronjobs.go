@@ -4,6 +4,7 @@ package simulate
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -97,7 +98,7 @@ func (c *Cluster) RemoveCronJob(namespace, name string) {
 	c.log = append(c.log, Change{Version: c.version, CronJob: last, Deleted: true})
 	for _, j := range c.Jobs() {
 		if metav1.IsControlledBy(j, cron) {
-			c.removeJob(c.jobs[key(j)])
+			c.deleteJob(c.jobs[key(j)])
 		}
 	}
 }
@@ -228,6 +229,35 @@ func (c *Cluster) DeleteJobBackground(namespace, name string, uid types.UID) err
 	if ref := metav1.GetControllerOf(j); ref == nil || ref.Kind != "CronJob" {
 		c.violate("%s is no Job of a CronJob and was deleted by its controller", j.Name)
 	}
+	c.deleteJob(j)
+	return lost()
+}
+
+// deleteJob deletes a Job in the background. One with finalizers stays until they are removed.
+func (c *Cluster) deleteJob(j *batchv1.Job) {
+	if len(j.Finalizers) > 0 {
+		c.markForDeletion(j)
+		return
+	}
 	c.removeJob(j)
+}
+
+// RemoveJobFinalizer removes a finalizer, which may complete a deletion.
+func (c *Cluster) RemoveJobFinalizer(namespace, name string, uid types.UID, finalizer string) error {
+	lost, err := c.request("PATCH job")
+	if err != nil {
+		return err
+	}
+	stored := c.jobs[namespace+"/"+name]
+	if stored == nil || stored.UID != uid {
+		return apierrors.NewNotFound(jobResource, name)
+	}
+	j := stored.DeepCopy()
+	j.Finalizers = slices.DeleteFunc(j.Finalizers, func(f string) bool { return f == finalizer })
+	if j.DeletionTimestamp != nil && len(j.Finalizers) == 0 {
+		c.removeJob(j)
+	} else {
+		c.storeJob(j)
+	}
 	return lost()
 }

@@ -79,7 +79,7 @@ func (c *Cluster) Edit(namespace, name string, change func(*batchv1.Job)) {
 // Remove deletes a Job in the background: the garbage collector deletes its pods afterwards.
 func (c *Cluster) Remove(namespace, name string) {
 	if j := c.jobs[namespace+"/"+name]; j != nil {
-		c.removeJob(j)
+		c.deleteJob(j)
 	}
 }
 
@@ -119,7 +119,7 @@ func (c *Cluster) CollectGarbage() {
 		}
 	}
 	for _, k := range sortedKeys(c.jobs) {
-		if j := c.jobs[k]; j.DeletionTimestamp != nil && left[k] == 0 {
+		if j := c.jobs[k]; j.DeletionTimestamp != nil && left[k] == 0 && len(j.Finalizers) == 0 {
 			c.removeJob(j)
 		}
 	}

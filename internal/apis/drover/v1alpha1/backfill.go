@@ -88,10 +88,10 @@ type CronJobReference struct {
 
 // BackfillPhase summarizes the state of a Backfill.
 //
-// +kubebuilder:validation:Enum=Pending;Invalid;Running;Succeeded;Failed;Canceled;Skipped
+// +kubebuilder:validation:Enum=Pending;Invalid;Running;Succeeded;Failed;Canceled;Skipped;Unknown
 type BackfillPhase string
 
-// The phases. The last four are final.
+// The phases. The last five are final.
 const (
 	BackfillPending   BackfillPhase = "Pending" // the Accepted condition has the reason
 	BackfillInvalid   BackfillPhase = "Invalid" // the Accepted condition names the field
@@ -100,6 +100,7 @@ const (
 	BackfillFailed    BackfillPhase = "Failed" // at least one run failed
 	BackfillCanceled  BackfillPhase = "Canceled"
 	BackfillSkipped   BackfillPhase = "Skipped" // the range had no time to run
+	BackfillUnknown   BackfillPhase = "Unknown" // no run failed, but Drover did not see the result of at least one
 )
 
 // The condition types of a Backfill.
@@ -134,6 +135,9 @@ type BackfillStatus struct {
 	// Number of runs that failed, whose Job was deleted before it finished, or whose upstream did not succeed.
 	// +optional
 	Failed int32 `json:"failed"`
+	// Number of runs whose Job disappeared before Drover saw its result.
+	// +optional
+	Unknown int32 `json:"unknown,omitempty"`
 	// Number of runs whose Job has not finished.
 	// +optional
 	Active int32 `json:"active"`
@@ -155,10 +159,14 @@ type BackfillStatus struct {
 	// +optional
 	// +kubebuilder:validation:MaxLength=2048
 	ActiveTimes string `json:"activeTimes,omitempty"`
-	// Scheduled times of the failed runs, in the format of pendingTimes.
+	// Scheduled times of the failed and the unknown runs, in the format of pendingTimes.
 	// +optional
 	// +kubebuilder:validation:MaxLength=131072
 	FailedTimes string `json:"failedTimes,omitempty"`
+	// The times in failedTimes whose result is unknown, in the same format.
+	// +optional
+	// +kubebuilder:validation:MaxLength=131072
+	UnknownTimes string `json:"unknownTimes,omitempty"`
 	// Scheduled times that got a Job, in the format of pendingTimes. Those that are neither active nor failed have succeeded.
 	// +optional
 	// +kubebuilder:validation:MaxLength=131072

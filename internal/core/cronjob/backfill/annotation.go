@@ -18,7 +18,7 @@ import (
 
 // Older clients, and clients that cannot create a Backfill, request a backfill in the CronJob's BackfillAnnotation. The controller
 // imports it as a Backfill whose name follows from the request, so that it is imported once. That object carries a copy of the
-// annotation until its status is written. On a CronJob that Drover schedules, the annotation then mirrors the progress, because
+// annotation until its status is written. The annotation then mirrors the progress, because
 // those clients wait on it. Without the CRD, the annotation is the only record.
 
 // maxCoveredRanges is more than 256 KiB of valid ranges.
@@ -196,4 +196,11 @@ func awaitsStatus(c *spec.CronJob, id int) bool {
 	return slices.ContainsFunc(c.Backfills, func(object *v1alpha1.Backfill) bool {
 		return object.Status.ID == 0 && isImport(object) && strings.HasPrefix(object.Name, fmt.Sprintf("%s-b%d-", c.Name, id))
 	})
+}
+
+// IsMirrorOwed reports whether c's annotation holds an unfinished request that differs from its Mirror. Only then is a write to a
+// CronJob that the built-in controller schedules worth its risk: the request blocks older clients, and would run again after a rollback.
+func IsMirrorOwed(c *spec.CronJob) bool {
+	b, _ := FromAnnotation(c)
+	return !b.Done() && Mirror(c) != c.Annotations[spec.BackfillAnnotation]
 }

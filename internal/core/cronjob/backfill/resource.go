@@ -130,6 +130,9 @@ func StateOf(object *v1alpha1.Backfill) (State, error) {
 	if b.Launched, err = record.ParseTimeSet(s.StartedTimes); err != nil {
 		return State{}, fmt.Errorf("status.startedTimes: %w", err)
 	}
+	if b.Unknown, err = record.ParseTimeSet(s.UnknownTimes); err != nil {
+		return State{}, fmt.Errorf("status.unknownTimes: %w", err)
+	}
 	for _, field := range []struct {
 		name, text string
 		times      *record.Times
@@ -153,10 +156,10 @@ func StateOf(object *v1alpha1.Backfill) (State, error) {
 func StatusOf(object *v1alpha1.Backfill, b *State, now time.Time) v1alpha1.BackfillStatus {
 	s := v1alpha1.BackfillStatus{
 		ObservedGeneration: object.Generation, Phase: b.phase(), ID: int32(b.ID), CronJobUID: b.UID,
-		Succeeded: int32(b.Succeeded), Failed: int32(len(b.Failed)), Active: int32(len(b.Active)), Pending: int32(len(b.Pending)),
+		Succeeded: int32(b.Succeeded), Failed: int32(b.FailedRuns()), Active: int32(len(b.Active)), Pending: int32(len(b.Pending)),
 		Skipped: int32(b.Skipped), Canceled: int32(b.Canceled),
 		PendingTimes: b.Pending.String(), ActiveTimes: b.Active.String(), FailedTimes: b.Failed.String(), Started: object.Status.Started,
-		StartedTimes: b.Launched.String(),
+		StartedTimes: b.Launched.String(), Unknown: int32(b.UnknownRuns()), UnknownTimes: b.Unknown.String(),
 	}
 	if n := len(b.Active); n > 0 { // every run is stored as active at least once
 		s.Started = Hull(s.Started, UnixRange(b.Active[0].Unix(), b.Active[n-1].Unix()))
@@ -177,8 +180,10 @@ func (b *State) phase() v1alpha1.BackfillPhase {
 	switch {
 	case !b.Done():
 		return v1alpha1.BackfillRunning
-	case len(b.Failed) > 0:
+	case b.FailedRuns() > 0:
 		return v1alpha1.BackfillFailed
+	case len(b.Failed) > 0:
+		return v1alpha1.BackfillUnknown
 	case b.Canceled > 0:
 		return v1alpha1.BackfillCanceled
 	case b.Succeeded == 0:

@@ -50,6 +50,7 @@ type State struct {
 
 	Launched       record.TimeSet `json:"-"` // the times that got a Job
 	Blocked        record.TimeSet `json:"-"` // the failed times that got none, because of an upstream; set by ProgressOf
+	Unknown        record.TimeSet `json:"-"` // the times in Failed whose result Drover did not see
 	Listed         bool           `json:"-"` // the request lists its times
 	IgnoreAfter    bool           `json:"-"`
 	IgnoreCalendar bool           `json:"-"`
@@ -79,12 +80,28 @@ func (b *State) finishedRuns() int { return b.Succeeded + len(b.Failed) }
 
 func (b *State) StartedRuns() int { return b.finishedRuns() + len(b.Active) }
 
+// UnknownRuns returns the number of runs whose result Drover did not see.
+func (b *State) UnknownRuns() (n int) {
+	for _, due := range b.Failed {
+		if b.Unknown.Has(due) {
+			n++
+		}
+	}
+	return n
+}
+
+// FailedRuns returns the number of runs that are known to have failed.
+func (b *State) FailedRuns() int { return len(b.Failed) - b.UnknownRuns() }
+
 // Done reports whether no run is pending or active.
 func (b *State) Done() bool { return len(b.Pending)+len(b.Active) == 0 }
 
 // Progress returns the counts as text.
 func (b *State) Progress() string {
-	text := fmt.Sprintf("%d succeeded, %d failed, %d active, %d pending", b.Succeeded, len(b.Failed), len(b.Active), len(b.Pending))
+	text := fmt.Sprintf("%d succeeded, %d failed, %d active, %d pending", b.Succeeded, b.FailedRuns(), len(b.Active), len(b.Pending))
+	if unknown := b.UnknownRuns(); unknown > 0 {
+		text += fmt.Sprintf(", %d unknown", unknown)
+	}
 	if b.Canceled > 0 {
 		text += fmt.Sprintf(", %d canceled", b.Canceled)
 	}
@@ -107,6 +124,10 @@ func (b *State) Finished(due time.Time, result spec.Result) {
 	if result == spec.Complete {
 		b.Succeeded++
 		return
+	}
+	// Earlier releases take a started time that is not in Failed for a success, so an unknown one is listed there too.
+	if result == spec.Unknown {
+		b.Unknown = b.Unknown.With(due)
 	}
 	i, _ := slices.BinarySearchFunc(b.Failed, due, time.Time.Compare)
 	b.Failed = slices.Insert(b.Failed, i, due)

@@ -60,6 +60,7 @@ type Step struct {
 type stepBackfill struct {
 	id                               int
 	started, pending, active, failed record.TimeSet
+	unknown                          record.TimeSet    // a subset of failed
 	exact                            bool              // started is complete, so a failed time that it lacks had no Job
 	requested                        *backfill.Request // of a Backfill that has not been accepted yet
 }
@@ -110,6 +111,7 @@ func readStepBackfill(c *spec.CronJob, object *v1alpha1.Backfill) (b stepBackfil
 		id: int(status.ID), exact: backfill.HasExactTimes(status),
 		started: parse(status.StartedTimes), pending: parse(status.PendingTimes), active: parse(status.ActiveTimes), failed: parse(status.FailedTimes),
 	}
+	b.unknown = parse(status.UnknownTimes)
 	if !live {
 		b.pending = nil
 	}
@@ -202,6 +204,8 @@ func (b *stepBackfill) record(cronJob string, due time.Time) (r record.Run, cove
 		return record.Run{State: record.RunWaiting}, true
 	case b.active.Has(due):
 		r.State = record.RunRunning
+	case b.unknown.Has(due):
+		r.State = record.RunUnknown
 	case b.failed.Has(due) && b.exact && !b.started.Has(due):
 		return record.Run{State: record.RunSkipped, Tick: record.Tick{Outcome: record.SkippedDependency}}, true
 	case b.failed.Has(due):
@@ -224,7 +228,8 @@ func (s *Step) FailedTimes() record.Times {
 		}
 	}
 	for i := range s.backfills {
-		times = append(times, s.backfills[i].failed.Newest(backfill.MaxRuns)...)
+		b := &s.backfills[i]
+		times = append(times, slices.DeleteFunc(b.failed.Newest(backfill.MaxRuns), b.unknown.Has)...)
 	}
 	for _, attempts := range s.jobs {
 		if slices.ContainsFunc(attempts, func(j spec.Child) bool { return j.Result == spec.Failed }) {

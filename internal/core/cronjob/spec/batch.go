@@ -4,6 +4,7 @@ package spec
 
 import (
 	"maps"
+	"slices"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -32,6 +33,7 @@ func FromBatch(c *batchv1.CronJob) *CronJob {
 			Schedule: c.Spec.Schedule, TimeZone: c.Spec.TimeZone, Concurrency: Allow,
 			Suspend:         c.Spec.Suspend != nil && *c.Spec.Suspend,
 			SuccessfulLimit: c.Spec.SuccessfulJobsHistoryLimit, FailedLimit: c.Spec.FailedJobsHistoryLimit,
+			JobsExpire: c.Spec.JobTemplate.Spec.TTLSecondsAfterFinished != nil,
 		},
 		Status: Status{
 			Active:       c.Status.Active,
@@ -87,6 +89,9 @@ func ChildFromBatch(j *batchv1.Job) Child {
 		Name: j.Name, ResourceVersion: j.ResourceVersion, UID: j.UID, Created: j.CreationTimestamp.Time,
 		Started: timeOf(j.Status.StartTime), Deleting: j.DeletionTimestamp != nil,
 		Manual: isManual(j.Annotations), Triggered: j.Annotations[annotationTriggered] == "true",
+		Held: slices.Contains(j.Finalizers, RecordFinalizer),
+		Cascading: slices.Contains(j.Finalizers, metav1.FinalizerDeleteDependents) ||
+			slices.Contains(j.Finalizers, metav1.FinalizerOrphanDependents),
 	}
 	if ref := metav1.GetControllerOfNoCopy(j); ref != nil {
 		c.Controller = ref.UID
@@ -136,6 +141,9 @@ func JobFor(c *batchv1.CronJob, s Start) *batchv1.Job {
 			OwnerReferences: []metav1.OwnerReference{owner},
 		},
 		Spec: template.Spec,
+	}
+	if s.Hold {
+		job.Finalizers = []string{RecordFinalizer}
 	}
 	s.annotate(annotations, batchv1.CronJobScheduledTimestampAnnotation)
 	if s.changesPods() {

@@ -58,6 +58,7 @@ type Spec struct {
 
 	SuccessfulLimit, FailedLimit *int32 // of finished Jobs to keep; nil: all
 	KeepTerminated               bool   // FailedLimit does not apply to Terminated Jobs
+	JobsExpire                   bool   // the Job template of a batch/v1 CronJob has a TTL
 }
 
 // Status is the part of a CronJob that its controller writes. Unset times are zero.
@@ -86,6 +87,8 @@ type Child struct {
 	Created    time.Time
 	Started    time.Time // zero: has not started yet
 	Deleting   bool
+	Cascading  bool      // its deletion is in the foreground or orphans its pods
+	Held       bool      // it has RecordFinalizer
 	Due        time.Time // scheduled time from its annotation; zero: none
 	Manual     bool      // started manually
 	Triggered  bool      // started manually, under the concurrency policy
@@ -105,6 +108,7 @@ const (
 	Failed   Result = "Failed"
 	Replaced Result = "Replaced" // deleted to make room for the next
 	Gone     Result = "Gone"     // deleted by a user while it ran
+	Unknown  Result = "Unknown"  // it disappeared, and Drover did not see how it ended
 )
 
 func (c *Child) Finished() bool { return c.Result != Running }

@@ -75,3 +75,7 @@ func (c *CronJob) OwnerReference() metav1.OwnerReference {
 	}
 	return metav1.OwnerReference{APIVersion: version, Kind: "CronJob", Name: c.Name, UID: c.UID, Controller: new(true)}
 }
+
+// RecordFinalizer keeps a batch/v1 Job from the built-in controllers' pruning and TTL until Drover has stored its start and, if a
+// backfill or a dependent needs it, its result.
+const RecordFinalizer = "drover.dev/run-record"

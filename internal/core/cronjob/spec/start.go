@@ -36,6 +36,8 @@ type Start struct {
 	Backfill int
 	// Date is given to the containers, unless it is nil. It makes a manual start a run of that scheduled time.
 	Date *RunDate
+	// Hold gives a batch/v1 Job RecordFinalizer.
+	Hold bool
 	// Override is set only for a manual start.
 	Override *Override
 }

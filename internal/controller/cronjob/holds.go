@@ -1,0 +1,108 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package cronjob
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/drover-dev/drover/internal/controller/reconcile"
+	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
+)
+
+// heldJobs indexes the Jobs that have spec.RecordFinalizer by holderKey.
+const heldJobs = "held"
+
+// holderKey returns the key whose sync removes the finalizer of j. For an orphan that is a key without a name, which no CronJob has.
+func (k *cronKind[C, J]) holderKey(j J) string {
+	if ref := k.cronJobOf(j); ref != nil {
+		return j.GetNamespace() + "/" + ref.Name
+	}
+	return cmp.Or(k.repeatOf(j), j.GetNamespace()+"/")
+}
+
+// isHeld reports whether j has the finalizer. Only batch/v1 Jobs get it, because no other controller deletes Volcano Jobs.
+func (k *cronKind[C, J]) isHeld(j J) bool {
+	return !k.volcano && slices.Contains(j.GetFinalizers(), spec.RecordFinalizer)
+}
+
+func (c *Controller[C, J]) heldBy(key string) []any {
+	jobs, _ := c.jobs.ByIndex(heldJobs, key) // fails only for an unknown index
+	return jobs
+}
+
+// syncHolds removes the finalizer from the CronJob's Jobs whose evidence is stored.
+func (s *cronSync[C, J]) syncHolds(ctx context.Context) error {
+	if len(s.c.heldBy(s.key)) == 0 {
+		s.state.released = nil
+		return nil
+	}
+	holds := cronjob.ReviewHolds(s.observe(s.c.clock.Now()))
+	s.state.wakeBackfill(holds.Wake)
+	if !holds.LastSchedule.IsZero() {
+		status := s.facts.Status
+		status.LastSchedule = holds.LastSchedule
+		if err := s.store(ctx, status, spec.LedgerAnnotation, s.facts.Annotations[spec.LedgerAnnotation]); err != nil {
+			return err
+		}
+		holds = cronjob.ReviewHolds(s.observe(s.c.clock.Now()))
+	}
+	var errs []error
+	for _, job := range holds.Stop {
+		if err := s.c.holds.StopJob(ctx, s.facts.Namespace, job.Name, job.UID); err != nil && !reconcile.IsGone(err) {
+			errs = append(errs, fmt.Errorf("stopping the pods of deleted Job %s: %w", job.Name, err))
+		}
+	}
+	before := s.state.released
+	s.state.released = nil // keeps only the Jobs whose finalizer the cache still shows
+	for _, job := range holds.Release {
+		if !slices.Contains(before, job.UID) {
+			if err := s.c.release(ctx, s.facts.Namespace, job.Name, job.UID); err != nil {
+				errs = append(errs, err)
+				continue
+			}
+		}
+		s.state.released = append(s.state.released, job.UID)
+	}
+	return errors.Join(errs...)
+}
+
+// releaseOrphans removes the finalizer from the Jobs under key whose CronJob no longer exists, as in a namespace that is being deleted.
+func (c *Controller[C, J]) releaseOrphans(ctx context.Context, key string) error {
+	namespace, name, _ := strings.Cut(key, "/")
+	belongsTo := func(cron C, job *spec.Child) bool { return job.Repeat || job.Controller == cron.GetUID() }
+	for _, item := range c.heldBy(key) {
+		job := c.kind.child(item.(J))
+		if cron, exists := c.cached(key); exists && belongsTo(cron, &job) {
+			continue
+		}
+		if name != "" { // the cache may lack a new CronJob
+			cron, err := c.api.CronJob(ctx, namespace, name)
+			if err == nil && belongsTo(cron, &job) {
+				continue
+			}
+			if err != nil && !apierrors.IsNotFound(err) {
+				return fmt.Errorf("reading the CronJob of Job %s: %w", job.Name, err)
+			}
+		}
+		if err := c.release(ctx, namespace, job.Name, job.UID); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *Controller[C, J]) release(ctx context.Context, namespace, name string, uid types.UID) error {
+	if err := c.holds.ReleaseJob(ctx, namespace, name, uid); err != nil && !reconcile.IsGone(err) {
+		return fmt.Errorf("removing the finalizer of Job %s: %w", name, err)
+	}
+	return nil
+}

@@ -236,8 +236,8 @@ spec:
                 format: int32
                 type: integer
               failedTimes:
-                description: Scheduled times of the failed runs, in the format of
-                  pendingTimes.
+                description: Scheduled times of the failed and the unknown runs, in
+                  the format of pendingTimes.
                 maxLength: 131072
                 type: string
               id:
@@ -270,6 +270,7 @@ spec:
                 - Failed
                 - Canceled
                 - Skipped
+                - Unknown
                 type: string
               skipped:
                 description: Number of scheduled times in the range that get no Job,
@@ -299,6 +300,16 @@ spec:
                 description: Number of runs that succeeded.
                 format: int32
                 type: integer
+              unknown:
+                description: Number of runs whose Job disappeared before Drover saw
+                  its result.
+                format: int32
+                type: integer
+              unknownTimes:
+                description: The times in failedTimes whose result is unknown, in
+                  the same format.
+                maxLength: 131072
+                type: string
             type: object
         required:
         - spec

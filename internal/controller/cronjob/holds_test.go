@@ -79,7 +79,9 @@ func TestRunOfAReleasedAndSuspendedCronJobIsRecordedByDrover(t *testing.T) {
 	w.startWithoutStatus()
 	w.edit(func(c *batchv1.CronJob) { delete(c.Annotations, spec.AnnotationScheduledBy) })
 	w.builtInPrunes()
-	w.pass(5 * time.Second)
+	w.pass(30 * time.Second)
+	same(t, "Jobs while a create may be in flight", []string{jobAt("c", "12:01:00")}, w.jobs())
+	w.pass(time.Minute)
 	same(t, "Jobs", nil, w.jobs())
 	same(t, "recorded", true, isStored(w.cron(), reconciletest.Start.Add(time.Minute)))
 }

@@ -16,26 +16,6 @@ import (
 	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 )
 
-// importedProgress returns the first progress of an imported Backfill, and the range that it has already started.
-func importedProgress(o Observed, b backfill.State) (backfill.State, *v1alpha1.TimeRange) {
-	c := o.CronJob
-	first, last := b.Span()
-	if len(b.Pending) > 0 {
-		last = b.Pending[0].Unix() - 1
-	}
-	var started *v1alpha1.TimeRange
-	if b.StartedRuns() > 0 {
-		started = backfill.UnixRange(first, last)
-	} else if b.ID <= backfill.LastID(c) {
-		b.ID = nextBackfillID(o, "") // the client did not know about the other Backfills
-	}
-	// Nor could it skip their times. Those in its own list of ranges were requested with --rerun.
-	known, records, pending := backfill.CoveredRecords(b.Covered[:len(b.Covered)-1]), backfill.MergedRecords(c, nil), len(b.Pending)
-	b.Pending = slices.DeleteFunc(b.Pending, func(due time.Time) bool { return backfill.Covers(records, due) && !backfill.Covers(known, due) })
-	b.Skipped = pending - len(b.Pending)
-	return b, started
-}
-
 // LatestBackfill returns the backfill that is in progress or else the last one, or the zero value. It includes what a controller
 // is about to do with a new or canceled Backfill, so that commands show the same with and without a running controller.
 func LatestBackfill(o Observed) (backfill.State, error) {
@@ -155,4 +135,24 @@ func AdmitBackfill(o Observed, object *v1alpha1.Backfill) (status v1alpha1.Backf
 	status = backfill.StatusOf(object, &b, o.Now)
 	status.Started = backfill.Hull(status.Started, started)
 	return status, wake
+}
+
+// importedProgress returns the first progress of an imported Backfill, and the range that it has already started.
+func importedProgress(o Observed, b backfill.State) (backfill.State, *v1alpha1.TimeRange) {
+	c := o.CronJob
+	first, last := b.Span()
+	if len(b.Pending) > 0 {
+		last = b.Pending[0].Unix() - 1
+	}
+	var started *v1alpha1.TimeRange
+	if b.StartedRuns() > 0 {
+		started = backfill.UnixRange(first, last)
+	} else if b.ID <= backfill.LastID(c) {
+		b.ID = nextBackfillID(o, "") // the client did not know about the other Backfills
+	}
+	// Nor could it skip their times. Those in its own list of ranges were requested with --rerun.
+	known, records, pending := backfill.CoveredRecords(b.Covered[:len(b.Covered)-1]), backfill.MergedRecords(c, nil), len(b.Pending)
+	b.Pending = slices.DeleteFunc(b.Pending, func(due time.Time) bool { return backfill.Covers(records, due) && !backfill.Covers(known, due) })
+	b.Skipped = pending - len(b.Pending)
+	return b, started
 }

@@ -12,6 +12,9 @@ import (
 	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 )
 
+// This file applies the start conditions to backfills. A backfill of a whole pipeline is one Backfill for each step: each waits for
+// its upstreams, one scheduled time after the other.
+
 // BackfillPlan is what a running backfill does next.
 type BackfillPlan struct {
 	Start  []spec.Start // call Backfill.Started after creating each

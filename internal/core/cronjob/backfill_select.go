@@ -15,64 +15,8 @@ import (
 	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 )
 
-// This file applies the start conditions to backfills. A backfill of a whole pipeline is one Backfill for each step: each waits for
-// its upstreams, one scheduled time after the other.
-
 // SkipCalendar is the BackfillTime.Skip of a time on a skipped date.
 const SkipCalendar = "on a skipped date"
-
-// checkUpstreams returns an *UnmetError if some of the times could not start.
-func checkUpstreams(o Observed, times record.Times) error {
-	g, self := graphOf(o)
-	var unmet graph.UnmetError
-	for _, due := range times {
-		if v := g.Check(self, due); v.IsHopeless() {
-			unmet.Times, unmet.Causes = append(unmet.Times, due.In(o.Rules.LocalZone())), append(unmet.Causes, *v.Cause)
-		}
-	}
-	if len(unmet.Times) == 0 {
-		return nil
-	}
-	return &unmet
-}
-
-// FailedTimes returns the scheduled times of o.CronJob at which a run has failed and none has succeeded since, oldest first.
-func FailedTimes(o Observed) record.Times {
-	return graph.NewStep(o.CronJob, o.Rules, o.Children).FailedTimes()
-}
-
-// acceptedStep returns the CronJob's own step without the Backfills that are yet to select their times.
-func acceptedStep(o Observed) *graph.Step {
-	c := *o.CronJob
-	c.Backfills = slices.DeleteFunc(slices.Clone(c.Backfills), func(b *v1alpha1.Backfill) bool { return !c.HasAccepted(b) })
-	return graph.NewStep(&c, o.Rules, o.Children)
-}
-
-// whyNotRepeat returns why a listed time gets no Job, or "".
-func whyNotRepeat(s *graph.Step, due time.Time) string {
-	switch r := s.Run(due); {
-	case r.State == record.RunSucceeded:
-		return "already succeeded"
-	case r.State == record.RunRunning:
-		return "still running"
-	case r.IsOpen():
-		return skipLeftToSchedule
-	}
-	return ""
-}
-
-// PlanUpstreams returns the runs, direct or not, that the times of a plan need and that have neither succeeded nor are about to,
-// upstreams first. That includes the needs of a time that is left to the schedule.
-func PlanUpstreams(o Observed, plan []BackfillTime) ([]graph.UpstreamRuns, error) {
-	g, self := graphOf(o)
-	var times record.Times
-	for _, t := range plan {
-		if t.Skip == "" || t.Skip == skipLeftToSchedule && !o.CronJob.Spec.Suspend {
-			times = append(times, t.Due)
-		}
-	}
-	return graph.PlanUpstreams(g, self, times)
-}
 
 const skipLeftToSchedule = "left to the schedule, which can still start it"
 
@@ -228,4 +172,57 @@ func (d *decision) whyNotBackfill(due time.Time) string {
 // mayCatchUp reports whether the latest scheduled time can still start. Its ledger entry t may be nil.
 func (d *decision) mayCatchUp(t *record.Tick) bool {
 	return d.r.CatchUp != spec.CatchUpNone || t == nil || t.Outcome == record.Waiting || t.Outcome == record.FailedStart || t.Outcome == record.NotStarted
+}
+
+// checkUpstreams returns an *UnmetError if some of the times could not start.
+func checkUpstreams(o Observed, times record.Times) error {
+	g, self := graphOf(o)
+	var unmet graph.UnmetError
+	for _, due := range times {
+		if v := g.Check(self, due); v.IsHopeless() {
+			unmet.Times, unmet.Causes = append(unmet.Times, due.In(o.Rules.LocalZone())), append(unmet.Causes, *v.Cause)
+		}
+	}
+	if len(unmet.Times) == 0 {
+		return nil
+	}
+	return &unmet
+}
+
+// FailedTimes returns the scheduled times of o.CronJob at which a run has failed and none has succeeded since, oldest first.
+func FailedTimes(o Observed) record.Times {
+	return graph.NewStep(o.CronJob, o.Rules, o.Children).FailedTimes()
+}
+
+// acceptedStep returns the CronJob's own step without the Backfills that are yet to select their times.
+func acceptedStep(o Observed) *graph.Step {
+	c := *o.CronJob
+	c.Backfills = slices.DeleteFunc(slices.Clone(c.Backfills), func(b *v1alpha1.Backfill) bool { return !c.HasAccepted(b) })
+	return graph.NewStep(&c, o.Rules, o.Children)
+}
+
+// whyNotRepeat returns why a listed time gets no Job, or "".
+func whyNotRepeat(s *graph.Step, due time.Time) string {
+	switch r := s.Run(due); {
+	case r.State == record.RunSucceeded:
+		return "already succeeded"
+	case r.State == record.RunRunning:
+		return "still running"
+	case r.IsOpen():
+		return skipLeftToSchedule
+	}
+	return ""
+}
+
+// PlanUpstreams returns the runs, direct or not, that the times of a plan need and that have neither succeeded nor are about to,
+// upstreams first. That includes the needs of a time that is left to the schedule.
+func PlanUpstreams(o Observed, plan []BackfillTime) ([]graph.UpstreamRuns, error) {
+	g, self := graphOf(o)
+	var times record.Times
+	for _, t := range plan {
+		if t.Skip == "" || t.Skip == skipLeftToSchedule && !o.CronJob.Spec.Suspend {
+			times = append(times, t.Due)
+		}
+	}
+	return graph.PlanUpstreams(g, self, times)
 }

@@ -12,6 +12,13 @@ import (
 	"github.com/drover-dev/drover/internal/core/pipeline"
 )
 
+// This file applies the start conditions to regular runs.
+//
+//	due --+-> skipped: calendar
+//	      +-> waiting: dependency --+-> started                 the upstream runs have succeeded
+//	                                +-> skipped: dependency     at the deadline or the next scheduled time, or like its upstream
+//	                                +-> skipped: done elsewhere a user has started that time
+
 // pipeline returns the graph of this decision and the CronJob's own step.
 func (d *decision) pipeline() (*graph.Graph, *graph.Step) {
 	if d.graph == nil {

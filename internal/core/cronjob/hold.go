@@ -72,10 +72,10 @@ func ReviewHolds(o Observed) (h Holds) {
 			continue
 		}
 		stopped := job.Deleting && !job.Finished()
-		needed := h.awaitsStart(o, job) || neededByBackfill(job)
+		needed := h.awaitsStart(o, job, ledger.Suspended) || neededByBackfill(job)
 		// A stopped Job will never have a result.
 		if ledger.Results.Kept && !stopped && !job.Due.IsZero() && !o.CannotStore {
-			needed = needed || !job.Finished() || !ledger.Results.Has(job.Due, job.Result)
+			needed = needed || !job.Finished() || ledger.Results.Lacks(job.Due, job.Result)
 		}
 		switch {
 		case !needed || c.Deleting: // a foreground deletion of the CronJob waits for its Jobs
@@ -87,8 +87,9 @@ func ReviewHolds(o Observed) (h Holds) {
 	return h
 }
 
-// awaitsStart reports whether a controller would start the time of job again if its name were free.
-func (h *Holds) awaitsStart(o Observed, job *spec.Child) bool {
+// awaitsStart reports whether a controller would start the time of job again if its name were free. suspended is when Drover first saw
+// the current suspension, or zero.
+func (h *Holds) awaitsStart(o Observed, job *spec.Child, suspended time.Time) bool {
 	c, r := o.CronJob, o.Rules
 	if !job.ScheduledBy(c.Name) || !job.Due.After(c.Status.LastSchedule) {
 		return false
@@ -98,20 +99,30 @@ func (h *Holds) awaitsStart(o Observed, job *spec.Child) bool {
 	}
 	// The CronJob was released between the creation of the Job and the status write.
 	if c.Spec.Suspend {
-		h.LastSchedule = spec.Later(h.LastSchedule, job.Due)
+		// A create that the built-in controller sent before the suspension may still arrive, and must find the name taken.
+		if !h.waitUntil(spec.Later(job.Created, suspended).Add(releaseMargin), o.Now) {
+			h.LastSchedule = spec.Later(h.LastSchedule, job.Due)
+		}
 		return true
 	}
 	if r.Schedule == nil {
 		return false
 	}
 	// The built-in controller finds the Job by its name and records it. It never does so once the deadline or the next scheduled time
-	// has passed, and then it cannot repeat the run either. The margin covers its clock, and a sync that is already under way.
+	// has passed, and then it cannot repeat the run either.
 	end := r.Schedule.Next(job.Due)
 	if deadline := c.Spec.StartingDeadline; deadline != nil && (end.IsZero() || job.Due.Add(*deadline).Before(end)) {
 		end = job.Due.Add(*deadline)
 	}
-	end = end.Add(maxClockSkew)
-	if !o.Now.Before(end) {
+	return h.waitUntil(end.Add(releaseMargin), o.Now)
+}
+
+// releaseMargin covers the built-in controller's clock, and a request that it has already sent. The API server ends one after a minute.
+const releaseMargin = time.Minute
+
+// waitUntil reports whether end is still to come, and then requests a review at that time.
+func (h *Holds) waitUntil(end, now time.Time) bool {
+	if !now.Before(end) {
 		return false
 	}
 	if h.Wake.IsZero() || end.Before(h.Wake) {

@@ -354,6 +354,8 @@ func (d *decision) updateWaiting() {
 		switch {
 		case !t.Through.After(d.status.LastSchedule) && t.IsBlocked():
 			t.Outcome = record.SkippedActive
+		case !t.Through.After(d.status.LastSchedule) && t.WaitsForDependency():
+			d.giveUp(t) // a later run started, and a crash lost the write that skipped this one
 		case !t.Through.After(d.status.LastSchedule):
 			t.Outcome, t.Detail = record.SkippedElsewhere, ""
 		case d.r.Queues(), t.Through.Equal(l.Until), t.Through.Equal(newest):

@@ -12,13 +12,6 @@ import (
 	"github.com/drover-dev/drover/internal/core/schedule"
 )
 
-// graphOf returns the graph in which o.CronJob is in the observed version, and its step without its Jobs.
-func graphOf(o Observed) (*graph.Graph, *graph.Step) {
-	g, self := graph.New(o.Steps), graph.NewStep(o.CronJob, o.Rules, nil)
-	g.Put(self)
-	return g, self
-}
-
 // Observed is the input of one decision. This package never modifies it.
 type Observed struct {
 	CronJob  *spec.CronJob // the newest version known: from the cache, or the response to our own write
@@ -98,4 +91,11 @@ func ValidateAnnotations(c *spec.CronJob) []error {
 		errs = append(errs, err)
 	}
 	return errs
+}
+
+// graphOf returns the graph in which o.CronJob is in the observed version, and its step without its Jobs.
+func graphOf(o Observed) (*graph.Graph, *graph.Step) {
+	g, self := graph.New(o.Steps), graph.NewStep(o.CronJob, o.Rules, nil)
+	g.Put(self)
+	return g, self
 }

@@ -73,3 +73,18 @@ func TestRefusedUninstallRestoresOptInOrReportsThatItIsDisabled(t *testing.T) {
 		})
 	}
 }
+
+func TestUninstallLeavesNoFinalizerOnJobs(t *testing.T) {
+	held := &batchv1.Job{ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: "held", Finalizers: []string{"other", "drover.dev/run-record"}}}
+	kube := fake.NewClientset(held)
+	if err := reportDependents(t.Context(), kube, &Options{}, io.Discard); err != nil {
+		t.Fatal(err)
+	}
+	j, err := kube.BatchV1().Jobs("team").Get(t.Context(), "held", metav1.GetOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if diff := cmp.Diff([]string{"other"}, j.Finalizers); diff != "" {
+		t.Errorf("finalizers (-want +got):\n%s", diff)
+	}
+}

@@ -27,6 +27,7 @@ const maxCoveredRanges = 12_000
 // FromAnnotation returns the backfill in c's annotation, or the zero value if it has none or an invalid one.
 func FromAnnotation(c *spec.CronJob) (State, error) { return Decode(c.Annotations, c) }
 
+// Decode is FromAnnotation for the annotations of any object, such as the copy on an imported Backfill.
 func Decode(annotations map[string]string, c *spec.CronJob) (State, error) {
 	text, set := annotations[spec.BackfillAnnotation]
 	if !set {

@@ -16,27 +16,6 @@ import (
 	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 )
 
-// HasExactTimes reports whether status.startedTimes is complete. Earlier releases did not write it.
-func HasExactTimes(s *v1alpha1.BackfillStatus) bool {
-	if s.Started == nil {
-		return true
-	}
-	first, _, _ := strings.Cut(s.StartedTimes, " ")
-	return first == fmt.Sprint(s.Started.From.Unix())
-}
-
-// maxRecordedTimes is the limit of BackfillRecord.Times in its schema.
-const maxRecordedTimes = 1024
-
-// recordedTimes returns the BackfillRecord.Times of a backfill that may leave out times which have never run, and else "".
-func recordedTimes(c *spec.CronJob, object *v1alpha1.Backfill) string {
-	s := &object.Status
-	if object.Spec.Times == "" && c.StartCondition() == "" || !HasExactTimes(s) || len(s.StartedTimes) > maxRecordedTimes {
-		return ""
-	}
-	return s.StartedTimes
-}
-
 // maxBackfillRecords is the limit of CronJobHistory.Backfills in its schema.
 const maxBackfillRecords = 1000
 
@@ -126,6 +105,7 @@ func LastID(c *spec.CronJob) int {
 	return int(last)
 }
 
+// Covers reports whether one of the backfills has started a scheduled time.
 func Covers(records []v1alpha1.BackfillRecord, due time.Time) bool {
 	return slices.ContainsFunc(records, func(r v1alpha1.BackfillRecord) bool {
 		if !inRange(r.Started, due) {
@@ -148,6 +128,28 @@ func Hull(a, b *v1alpha1.TimeRange) *v1alpha1.TimeRange {
 	return UnixRange(min(a.From.Unix(), b.From.Unix()), max(a.To.Unix(), b.To.Unix()))
 }
 
+// UnixRange returns the range between two Unix times.
 func UnixRange(first, last int64) *v1alpha1.TimeRange {
 	return &v1alpha1.TimeRange{From: metav1.NewTime(time.Unix(first, 0).UTC()), To: metav1.NewTime(time.Unix(last, 0).UTC())}
+}
+
+// HasExactTimes reports whether status.startedTimes is complete. Earlier releases did not write it.
+func HasExactTimes(s *v1alpha1.BackfillStatus) bool {
+	if s.Started == nil {
+		return true
+	}
+	first, _, _ := strings.Cut(s.StartedTimes, " ")
+	return first == fmt.Sprint(s.Started.From.Unix())
+}
+
+// maxRecordedTimes is the limit of BackfillRecord.Times in its schema.
+const maxRecordedTimes = 1024
+
+// recordedTimes returns the BackfillRecord.Times of a backfill that may leave out times which have never run, and else "".
+func recordedTimes(c *spec.CronJob, object *v1alpha1.Backfill) string {
+	s := &object.Status
+	if object.Spec.Times == "" && c.StartCondition() == "" || !HasExactTimes(s) || len(s.StartedTimes) > maxRecordedTimes {
+		return ""
+	}
+	return s.StartedTimes
 }

@@ -32,6 +32,7 @@ func (r *Request) Covers(due time.Time) bool {
 	return !due.Before(r.From) && !due.After(r.To) && (r.Times == nil || r.Times.Contains(due)) && (r.Filter == nil || r.Filter(due))
 }
 
+// RequestOf parses the spec of a Backfill. Its errors name the field.
 func RequestOf(object *v1alpha1.Backfill) (req Request, err error) {
 	spec := &object.Spec
 	parse := func(field, text string) (time.Time, error) {

@@ -24,11 +24,11 @@ import (
 
 // Reasons of the Accepted condition.
 const (
-	reasonAccepted        = "Accepted"
-	reasonCronJobNotFound = "CronJobNotFound"
-	reasonCronJobDeleted  = "CronJobDeleted"
+	ReasonAccepted        = "Accepted"
+	ReasonCronJobNotFound = "CronJobNotFound"
+	ReasonCronJobDeleted  = "CronJobDeleted"
 	ReasonInvalidSpec     = "InvalidSpec"
-	reasonInvalidStatus   = "InvalidStatus"
+	ReasonInvalidStatus   = "InvalidStatus"
 	ReasonRangeInFuture   = "RangeInFuture"
 	ReasonQueued          = "Queued"
 	ReasonDependency      = "DependencyNotMet"
@@ -93,14 +93,14 @@ func Running(c *spec.CronJob) *v1alpha1.Backfill {
 func WithoutCronJob(object *v1alpha1.Backfill, now time.Time) v1alpha1.BackfillStatus {
 	name, _ := spec.BackfillTarget(object)
 	if owner := metav1.GetControllerOfNoCopy(object); object.Status.ID > 0 || owner != nil && owner.Kind == "CronJob" {
-		return NotAccepted(object, v1alpha1.BackfillInvalid, reasonCronJobDeleted, fmt.Sprintf("spec.cronJobRef: CronJob %q was deleted", name), now)
+		return NotAccepted(object, v1alpha1.BackfillInvalid, ReasonCronJobDeleted, fmt.Sprintf("spec.cronJobRef: CronJob %q was deleted", name), now)
 	}
-	return NotAccepted(object, v1alpha1.BackfillPending, reasonCronJobNotFound, fmt.Sprintf("spec.cronJobRef: CronJob %q does not exist", name), now)
+	return NotAccepted(object, v1alpha1.BackfillPending, ReasonCronJobNotFound, fmt.Sprintf("spec.cronJobRef: CronJob %q does not exist", name), now)
 }
 
 // InvalidProgress returns the status of a Backfill for which ProgressOf has failed. It keeps the ID, so nothing runs again.
 func InvalidProgress(object *v1alpha1.Backfill, err error, now time.Time) v1alpha1.BackfillStatus {
-	return NotAccepted(object, v1alpha1.BackfillInvalid, reasonInvalidStatus, err.Error()+"; delete the Backfill and create it again", now)
+	return NotAccepted(object, v1alpha1.BackfillInvalid, ReasonInvalidStatus, err.Error()+"; delete the Backfill and create it again", now)
 }
 
 // Rejection returns why an Invalid or Pending Backfill does not run.
@@ -170,7 +170,7 @@ func StatusOf(object *v1alpha1.Backfill, b *State, now time.Time) v1alpha1.Backf
 		progress += "; waiting: " + b.WaitsFor
 	}
 	s.Conditions = []metav1.Condition{
-		condition(object, v1alpha1.BackfillAccepted, true, reasonAccepted, selected, now),
+		condition(object, v1alpha1.BackfillAccepted, true, ReasonAccepted, selected, now),
 		condition(object, v1alpha1.BackfillFinished, b.Done(), string(s.Phase), progress, now),
 	}
 	return s
@@ -192,6 +192,7 @@ func (b *State) phase() v1alpha1.BackfillPhase {
 	return v1alpha1.BackfillSucceeded
 }
 
+// NotAccepted returns the status of a Backfill that does not run, with the reason in its Accepted condition.
 func NotAccepted(object *v1alpha1.Backfill, phase v1alpha1.BackfillPhase, reason, message string, now time.Time) v1alpha1.BackfillStatus {
 	s := object.Status
 	s.ObservedGeneration, s.Phase = object.Generation, phase

@@ -14,6 +14,7 @@ import (
 	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 )
 
+// The limits of a backfill.
 const (
 
 	// MaxRuns limits the scheduled times of one backfill.
@@ -78,6 +79,7 @@ func (b *State) Validate() error {
 
 func (b *State) finishedRuns() int { return b.Succeeded + len(b.Failed) }
 
+// StartedRuns returns the number of runs that are active or over.
 func (b *State) StartedRuns() int { return b.finishedRuns() + len(b.Active) }
 
 // UnknownRuns returns the number of runs whose result Drover did not see.

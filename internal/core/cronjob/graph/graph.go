@@ -12,19 +12,6 @@ import (
 	"github.com/drover-dev/drover/internal/core/pipeline"
 )
 
-// IsHopeless reports whether a backfill would wait in vain.
-func (v *Verdict) IsHopeless() bool {
-	return v.Cause != nil && (v.Closed || v.suspended || v.Cause.Reason == record.CauseInvalid || v.Cause.Reason == record.CauseCycle)
-}
-
-// DirectCause returns the first cause or, while all is going well, the unfinished direct upstream; see Tick.FirstCause.
-func (v *Verdict) DirectCause() record.Cause {
-	if v.Cause.Reason == record.CauseUnfinished {
-		return record.Cause{Step: v.Cause.Path[1], Reason: record.CauseUnfinished}
-	}
-	return *v.Cause
-}
-
 // Steps returns the CronJob of that name in the namespace of a decision, or nil if there is none. A nil Steps knows nothing, so
 // every dependency waits.
 type Steps func(pipeline.Ref) *Step
@@ -44,6 +31,7 @@ type runKey struct {
 	unix int64
 }
 
+// New returns a Graph that reads its steps from lookup.
 func New(lookup Steps) *Graph {
 	if lookup == nil {
 		lookup = UnseenStep
@@ -57,6 +45,7 @@ func New(lookup Steps) *Graph {
 // Put makes g use s in place of the version that its Steps would return.
 func (g *Graph) Put(s *Step) { g.steps[s.Ref] = s }
 
+// Step returns a CronJob, or nil if it does not exist.
 func (g *Graph) Step(ref pipeline.Ref) *Step {
 	s, known := g.steps[ref]
 	if !known {
@@ -231,4 +220,17 @@ func (g *Graph) RunDate(s *Step, due time.Time) *spec.RunDate {
 	}
 	zone := s.Rules.LocalZone()
 	return &spec.RunDate{Scheduled: due.In(zone), Previous: previous.In(zone)}
+}
+
+// IsHopeless reports whether a backfill would wait in vain.
+func (v *Verdict) IsHopeless() bool {
+	return v.Cause != nil && (v.Closed || v.suspended || v.Cause.Reason == record.CauseInvalid || v.Cause.Reason == record.CauseCycle)
+}
+
+// DirectCause returns the first cause or, while all is going well, the unfinished direct upstream; see Tick.FirstCause.
+func (v *Verdict) DirectCause() record.Cause {
+	if v.Cause.Reason == record.CauseUnfinished {
+		return record.Cause{Step: v.Cause.Path[1], Reason: record.CauseUnfinished}
+	}
+	return *v.Cause
 }

@@ -17,30 +17,6 @@ import (
 	"github.com/drover-dev/drover/internal/core/pipeline"
 )
 
-// BlockedTimes returns the times of the step's backfills that an upstream may hold or have failed, oldest first. Of each backfill,
-// it has the newest limit times of either sort.
-func (s *Step) BlockedTimes(limit int) record.Times {
-	var times record.Times
-	for _, object := range s.CronJob.Backfills {
-		if b, ok := readStepBackfill(s.CronJob, object); ok && !object.Spec.IgnoreAfter {
-			times = slices.Concat(times, b.pending.Newest(limit), b.failed.Newest(limit))
-		}
-	}
-	return times.Sorted()
-}
-
-// StateAt returns the state of the step for a scheduled time, over all its Jobs and their retries.
-func (s *Step) StateAt(due time.Time) record.RunState { return s.Run(due).State }
-
-// Earliest returns the first scheduled time at or after t, or the zero time.
-func (s *Step) Earliest(t time.Time) time.Time {
-	at := s.Latest(t)
-	if at.IsZero() || !at.Before(t) {
-		return at
-	}
-	return s.Rules.Schedule.Next(at).UTC()
-}
-
 // Step is a CronJob as other CronJobs see it. It is built from API objects alone, so the controller and the commands agree on
 // it. It is immutable.
 type Step struct {
@@ -130,6 +106,7 @@ func (s *Step) Times(until time.Time, n int) (times []time.Time) {
 	return times
 }
 
+// Latest returns the latest scheduled time at or before t, or the zero time. s may be nil.
 func (s *Step) Latest(t time.Time) time.Time {
 	if s == nil || s.CronJob == nil {
 		return time.Time{}
@@ -237,4 +214,28 @@ func (s *Step) FailedTimes() record.Times {
 		}
 	}
 	return slices.DeleteFunc(times.Sorted(), func(due time.Time) bool { return s.Run(due).State == record.RunSucceeded })
+}
+
+// BlockedTimes returns the times of the step's backfills that an upstream may hold or have failed, oldest first. Of each backfill,
+// it has the newest limit times of either sort.
+func (s *Step) BlockedTimes(limit int) record.Times {
+	var times record.Times
+	for _, object := range s.CronJob.Backfills {
+		if b, ok := readStepBackfill(s.CronJob, object); ok && !object.Spec.IgnoreAfter {
+			times = slices.Concat(times, b.pending.Newest(limit), b.failed.Newest(limit))
+		}
+	}
+	return times.Sorted()
+}
+
+// StateAt returns the state of the step for a scheduled time, over all its Jobs and their retries.
+func (s *Step) StateAt(due time.Time) record.RunState { return s.Run(due).State }
+
+// Earliest returns the first scheduled time at or after t, or the zero time.
+func (s *Step) Earliest(t time.Time) time.Time {
+	at := s.Latest(t)
+	if at.IsZero() || !at.Before(t) {
+		return at
+	}
+	return s.Rules.Schedule.Next(at).UTC()
 }

@@ -239,6 +239,7 @@ func (l *Ledger) Merge(other Ledger) {
 	l.Results.merge(other.Results)
 }
 
+// Clone returns a copy whose entries can be changed.
 func (l Ledger) Clone() Ledger {
 	l.Ticks = slices.Clone(l.Ticks)
 	return l

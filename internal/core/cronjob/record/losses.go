@@ -14,6 +14,7 @@ type Losses struct {
 	LastMissed      time.Time
 }
 
+// Losses counts the ledger's missed and skipped runs.
 func (l *Ledger) Losses(r *spec.Rules) Losses {
 	var sum Losses
 	for i := range l.Ticks {

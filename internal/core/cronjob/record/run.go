@@ -42,6 +42,7 @@ func (r *Run) IsOpen() bool {
 	return r.State == RunRunning || r.State == RunWaiting || r.State == RunPending
 }
 
+// StateOf returns the state of a run whose Job has that result.
 func StateOf(r spec.Result) RunState {
 	switch r {
 	case spec.Running:

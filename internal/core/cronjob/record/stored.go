@@ -12,6 +12,27 @@ import (
 	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 )
 
+// Stored returns the text of the current ledger, or "".
+//
+// The ledger moves with each handover: it is in LedgerAnnotation while Drover schedules the CronJob, and in the CronJobHistory
+// otherwise. Both exist after a release, because Drover may not remove the annotation then. Ledger.Until alone cannot order
+// them, since it stays the same if no run falls between two handovers. So the CronJobHistory names the annotation that it replaces.
+func Stored(c *spec.CronJob) string {
+	annotation := c.Annotations[spec.LedgerAnnotation]
+	switch h := c.History; {
+	case h == nil || h.Ledger == "":
+		return annotation
+	case annotation == "" || h.Supersedes == Checksum(annotation):
+		return h.Ledger
+	}
+	annotated, annotationErr := DecodeLedger(annotation, c.UID)
+	recorded, historyErr := DecodeLedger(c.History.Ledger, c.UID)
+	if historyErr == nil && (annotationErr != nil || recorded.Until.After(annotated.Until)) {
+		return c.History.Ledger // a user has restored an old annotation
+	}
+	return annotation
+}
+
 // StoredRole returns the role that the CronJob and its CronJobHistory indicate, for clients that do not know the controller's
 // flags.
 func StoredRole(c *spec.CronJob) spec.Role {
@@ -62,27 +83,6 @@ func FitLedger(text string, c *spec.CronJob) string {
 		}
 	}
 	return ""
-}
-
-// Stored returns the text of the current ledger, or "".
-//
-// The ledger moves with each handover: it is in LedgerAnnotation while Drover schedules the CronJob, and in the CronJobHistory
-// otherwise. Both exist after a release, because Drover may not remove the annotation then. Ledger.Until alone cannot order
-// them, since it stays the same if no run falls between two handovers. So the CronJobHistory names the annotation that it replaces.
-func Stored(c *spec.CronJob) string {
-	annotation := c.Annotations[spec.LedgerAnnotation]
-	switch h := c.History; {
-	case h == nil || h.Ledger == "":
-		return annotation
-	case annotation == "" || h.Supersedes == Checksum(annotation):
-		return h.Ledger
-	}
-	annotated, annotationErr := DecodeLedger(annotation, c.UID)
-	recorded, historyErr := DecodeLedger(c.History.Ledger, c.UID)
-	if historyErr == nil && (annotationErr != nil || recorded.Until.After(annotated.Until)) {
-		return c.History.Ledger // a user has restored an old annotation
-	}
-	return annotation
 }
 
 // Checksum returns 13 digits in base 36, or "" for "".

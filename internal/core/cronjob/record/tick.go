@@ -10,15 +10,51 @@ import (
 	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 )
 
+// Tick is the outcome of one scheduled time, or of consecutive ones that share it.
+type Tick struct {
+	Due     time.Time
+	Through time.Time // the last of Count scheduled times; equals Due if Count is 1
+	Count   int
+	Edge    bool // must not be merged with the previous entry, because of a schedule change
+
+	Outcome  Outcome
+	Inferred bool   // the outcome or result was deduced from the CronJob and its Jobs
+	Detail   string // depends on the Outcome; at most maxDetail bytes
+
+	// Only for Started:
+	Late   time.Duration // from the planned start to the Job's creation; negative: unknown
+	Result spec.Result   // of the Job
+	Took   time.Duration // the Job's run time, in whole seconds
+}
+
+// Outcome is what happened at a scheduled time. Its values are stored in the ledger.
+type Outcome byte
+
+// The outcomes. Started is final, and so are those of Tick.IsFinal. The others can become Started while their time is the latest one
+// or is queued.
+const (
+	Started          Outcome = 'S'
+	Waiting          Outcome = 'W' // can still start; Detail: the name of a Job that blocks it, or its FirstCause
+	SkippedActive    Outcome = 'A' // Detail: the name of the Job that was still active
+	SkippedSuspended Outcome = 'P'
+	SkippedEdited    Outcome = 'E' // the schedule was edited before the start
+	SkippedMinute    Outcome = 'M' // a Job was started for another scheduled time of the same minute
+	SkippedLimit     Outcome = 'Q' // too many scheduled times were waiting
+	SkippedElsewhere Outcome = 'X' // lastScheduleTime is later, but the ledger has no such run
+	MissedAway       Outcome = 'O' // the controller was not running
+	MissedDeadline   Outcome = 'D' // startingDeadlineSeconds was exceeded
+	MissedLate       Outcome = 'L' // the next scheduled time came before the start
+	FailedStart      Outcome = 'F' // Detail: the error
+	Unobserved       Outcome = 'Z' // the built-in controller may have started a Job that was deleted while Drover was down
+
+	SkippedDependency Outcome = 'B' // Detail: its FirstCause
+	SkippedCalendar   Outcome = 'C' // its date is skipped
+
+	NotStarted Outcome = 'U' // not started, and its controller has not stored why yet; never stored
+)
+
 // NotablyLate is the delay from which a start is reported as late.
 const NotablyLate = time.Minute
-
-// This file applies the start conditions to regular runs.
-//
-//	due --+-> skipped: calendar
-//	      +-> waiting: dependency --+-> started                 the upstream runs have succeeded
-//	                                +-> skipped: dependency     at the deadline or the next scheduled time, or like its upstream
-//	                                +-> skipped: done elsewhere a user has started that time
 
 // Details of ledger entries.
 const (
@@ -32,6 +68,7 @@ func (t *Tick) IsFinal() bool {
 	return t != nil && (t.Outcome == SkippedDependency || t.Outcome == SkippedCalendar || t.Outcome == SkippedElsewhere && t.Detail == DetailManual)
 }
 
+// WaitingForDependency is the String of a run that a start condition holds.
 const WaitingForDependency = "waiting: dependency"
 
 // String returns the outcome. The values are released: drover history prints them as JSON.
@@ -94,48 +131,6 @@ func (t Tick) Job(cronJob string) string {
 	return spec.JobName(cronJob, t.Due)
 }
 
-// Tick is the outcome of one scheduled time, or of consecutive ones that share it.
-type Tick struct {
-	Due     time.Time
-	Through time.Time // the last of Count scheduled times; equals Due if Count is 1
-	Count   int
-	Edge    bool // must not be merged with the previous entry, because of a schedule change
-
-	Outcome  Outcome
-	Inferred bool   // the outcome or result was deduced from the CronJob and its Jobs
-	Detail   string // depends on the Outcome; at most maxDetail bytes
-
-	// Only for Started:
-	Late   time.Duration // from the planned start to the Job's creation; negative: unknown
-	Result spec.Result   // of the Job
-	Took   time.Duration // the Job's run time, in whole seconds
-}
-
-// Outcome is what happened at a scheduled time. Its values are stored in the ledger.
-type Outcome byte
-
-// The outcomes. Started is final, and so are those of Tick.isFinal. The others can become Started while their time is the latest one or is queued.
-const (
-	Started          Outcome = 'S'
-	Waiting          Outcome = 'W' // can still start; Detail: the name of a Job that blocks it, or its FirstCause
-	SkippedActive    Outcome = 'A' // Detail: the name of the Job that was still active
-	SkippedSuspended Outcome = 'P'
-	SkippedEdited    Outcome = 'E' // the schedule was edited before the start
-	SkippedMinute    Outcome = 'M' // a Job was started for another scheduled time of the same minute
-	SkippedLimit     Outcome = 'Q' // too many scheduled times were waiting
-	SkippedElsewhere Outcome = 'X' // lastScheduleTime is later, but the ledger has no such run
-	MissedAway       Outcome = 'O' // the controller was not running
-	MissedDeadline   Outcome = 'D' // startingDeadlineSeconds was exceeded
-	MissedLate       Outcome = 'L' // the next scheduled time came before the start
-	FailedStart      Outcome = 'F' // Detail: the error
-	Unobserved       Outcome = 'Z' // the built-in controller may have started a Job that was deleted while Drover was down
-
-	SkippedDependency Outcome = 'B' // Detail: its FirstCause
-	SkippedCalendar   Outcome = 'C' // its date is skipped
-
-	NotStarted Outcome = 'U' // not started, and its controller has not stored why yet; never stored
-)
-
 // isOpen reports whether the scheduled time can still start.
 func (o Outcome) isOpen() bool { return o == Waiting }
 
@@ -152,6 +147,7 @@ func Printable(text string) string {
 	}, text)
 }
 
+// Clip returns text as a Tick.Detail: printable, and within its limit.
 func Clip(text string) string {
 	text = Printable(text)
 	if len(text) <= maxDetail {

@@ -62,6 +62,7 @@ func (t Times) Sorted() Times {
 	return slices.CompactFunc(t, time.Time.Equal)
 }
 
+// Contains reports whether due is in the list.
 func (t Times) Contains(due time.Time) bool {
 	_, found := slices.BinarySearchFunc(t, due, time.Time.Compare)
 	return found

@@ -51,3 +51,18 @@ func TestFullResultsDropTheOldestAndThenStayUnchanged(t *testing.T) {
 		t.Errorf("stored and read again, the results are %v: %v", got, err)
 	}
 }
+
+func TestAResultThatCannotBeStoredIsNotAwaited(t *testing.T) {
+	var r Results
+	newest := time.Unix(1_000_000, 0)
+	for i := range 2 * maxResultStrides {
+		newest = newest.Add(time.Duration(i+1) * time.Minute)
+		r.Add(newest, spec.Complete)
+	}
+	if r.Lacks(time.Unix(60, 0), spec.Complete) {
+		t.Error("a time before the first of a full set is awaited")
+	}
+	if !r.Lacks(newest.Add(time.Minute), spec.Complete) {
+		t.Error("a new time is not awaited")
+	}
+}

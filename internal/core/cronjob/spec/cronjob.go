@@ -12,22 +12,6 @@ import (
 	"github.com/drover-dev/drover/internal/apis/drover/v1alpha1"
 )
 
-// RunTime returns how long the Job ran, in whole seconds, or 0 if that is unknown.
-func (c *Child) RunTime() time.Duration {
-	start := c.Started
-	if start.IsZero() {
-		start = c.Created
-	}
-	if c.Ended.IsZero() || start.IsZero() {
-		return 0
-	}
-	return max(0, c.Ended.Sub(start)).Truncate(time.Second)
-}
-
-func Lists(active []corev1.ObjectReference, uid types.UID) bool {
-	return slices.ContainsFunc(active, func(ref corev1.ObjectReference) bool { return ref.UID == uid })
-}
-
 // CronJob holds the fields of a batch/v1 or Volcano CronJob that decisions use.
 type CronJob struct {
 	Namespace, Name string
@@ -111,9 +95,27 @@ const (
 	Unknown  Result = "Unknown"  // it disappeared, and Drover did not see how it ended
 )
 
+// Finished reports whether the Job has a result.
 func (c *Child) Finished() bool { return c.Result != Running }
 
 // ScheduledBy reports whether c is a regular run of that CronJob, and not a triggered or backfilled one.
 func (c *Child) ScheduledBy(cronJob string) bool {
 	return !c.Due.IsZero() && c.Name == JobName(cronJob, c.Due)
+}
+
+// RunTime returns how long the Job ran, in whole seconds, or 0 if that is unknown.
+func (c *Child) RunTime() time.Duration {
+	start := c.Started
+	if start.IsZero() {
+		start = c.Created
+	}
+	if c.Ended.IsZero() || start.IsZero() {
+		return 0
+	}
+	return max(0, c.Ended.Sub(start)).Truncate(time.Second)
+}
+
+// Lists reports whether status.active has the Job with that UID.
+func Lists(active []corev1.ObjectReference, uid types.UID) bool {
+	return slices.ContainsFunc(active, func(ref corev1.ObjectReference) bool { return ref.UID == uid })
 }

@@ -11,17 +11,6 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 )
 
-// BackfillIDOf returns the ID of the backfill that started a Job, or 0.
-func BackfillIDOf(cronJob string, job *Child) int {
-	rest, _ := strings.CutPrefix(job.Name, cronJob+"-b")
-	digits, _, _ := strings.Cut(rest, "-")
-	id, err := strconv.ParseInt(digits, 36, 32)
-	if err != nil || job.Name != BackfillJobName(cronJob, int(id), job.Due) {
-		return 0
-	}
-	return int(id)
-}
-
 // JobName returns the name of the Job for a scheduled time. The name is the idempotency key: the API server rejects a second Job
 // for the same time, from any controller. Times within one minute share a name.
 //
@@ -66,4 +55,15 @@ func ParseJobName(cronJob, job string) (due time.Time, backfill bool) {
 	}
 	minutes, _ := strconv.ParseInt(match[2], base, 64) // the pattern admits only valid numbers
 	return time.Unix(minutes*60, 0).UTC(), backfill
+}
+
+// BackfillIDOf returns the ID of the backfill that started a Job, or 0.
+func BackfillIDOf(cronJob string, job *Child) int {
+	rest, _ := strings.CutPrefix(job.Name, cronJob+"-b")
+	digits, _, _ := strings.Cut(rest, "-")
+	id, err := strconv.ParseInt(digits, 36, 32)
+	if err != nil || job.Name != BackfillJobName(cronJob, int(id), job.Due) {
+		return 0
+	}
+	return int(id)
 }

@@ -15,19 +15,6 @@ import (
 // BackfillAnnotation holds a backfill as JSON, for older clients. On a Job, the label with this key holds the backfill's ID.
 const BackfillAnnotation = "drover.dev/backfill"
 
-func (c *CronJob) HasAccepted(object *v1alpha1.Backfill) bool {
-	return object.Status.ID > 0 && object.Status.CronJobUID == c.UID
-}
-
-// Owns reports whether a Backfill that names c is meant for it, and not for a deleted CronJob of the same name.
-func (c *CronJob) Owns(object *v1alpha1.Backfill) bool {
-	if object.Status.ID > 0 {
-		return object.Status.CronJobUID == c.UID
-	}
-	owner := metav1.GetControllerOfNoCopy(object)
-	return owner == nil || owner.Kind != "CronJob" || owner.UID == c.UID
-}
-
 // LedgerAnnotation holds the Ledger of a CronJob that Drover schedules. For batch/v1, a status write can change it, so it needs no
 // request of its own.
 const LedgerAnnotation = "drover.dev/ledger"
@@ -79,3 +66,17 @@ func (c *CronJob) OwnerReference() metav1.OwnerReference {
 // RecordFinalizer keeps a batch/v1 Job from the built-in controllers' pruning and TTL until Drover has stored its start and, if a
 // backfill or a dependent needs it, its result.
 const RecordFinalizer = "drover.dev/run-record"
+
+// HasAccepted reports whether a controller has selected the times of a Backfill for c.
+func (c *CronJob) HasAccepted(object *v1alpha1.Backfill) bool {
+	return object.Status.ID > 0 && object.Status.CronJobUID == c.UID
+}
+
+// Owns reports whether a Backfill that names c is meant for it, and not for a deleted CronJob of the same name.
+func (c *CronJob) Owns(object *v1alpha1.Backfill) bool {
+	if object.Status.ID > 0 {
+		return object.Status.CronJobUID == c.UID
+	}
+	owner := metav1.GetControllerOfNoCopy(object)
+	return owner == nil || owner.Kind != "CronJob" || owner.UID == c.UID
+}

@@ -14,13 +14,6 @@ import (
 	"github.com/drover-dev/drover/internal/core/schedule"
 )
 
-// HasSameProblems reports whether two sets of rules have the same problems, which then need not be reported again.
-//
-// Differs: upstream reports them at every sync.
-func (r *Rules) HasSameProblems(other *Rules) bool {
-	return r.Key == other.Key && slices.EqualFunc(r.AnnotationErrs, other.AnnotationErrs, func(a, b error) bool { return a.Error() == b.Error() })
-}
-
 // Bounds and defaults of annotations.
 const (
 	defaultCatchUpLimit = 100
@@ -169,3 +162,10 @@ func (r *Rules) CatchesUpAll() bool { return r.CatchUp == CatchUpAll && r.Concur
 
 // AnnotationErrors returns an error for each invalid annotation that users write.
 func AnnotationErrors(c *CronJob) []error { return new(Rules).annotations(c) }
+
+// HasSameProblems reports whether two sets of rules have the same problems, which then need not be reported again.
+//
+// Differs: upstream reports them at every sync.
+func (r *Rules) HasSameProblems(other *Rules) bool {
+	return r.Key == other.Key && slices.EqualFunc(r.AnnotationErrs, other.AnnotationErrs, func(a, b error) bool { return a.Error() == b.Error() })
+}

@@ -14,17 +14,6 @@ import (
 // MinBackfillTTL keeps a Job, the only proof of its start and result, until the progress is stored.
 const MinBackfillTTL = time.Minute
 
-func markBackfill(job *metav1.ObjectMeta, ttlSeconds *int32, s Start) {
-	if s.Backfill == 0 {
-		return
-	}
-	metav1.SetMetaDataLabel(job, BackfillAnnotation, strconv.Itoa(s.Backfill))
-	metav1.SetMetaDataAnnotation(job, annotationInstantiate, "manual")
-	if ttlSeconds != nil {
-		*ttlSeconds = max(*ttlSeconds, int32(MinBackfillTTL/time.Second))
-	}
-}
-
 // Start is a Job to create.
 type Start struct {
 	Name string
@@ -123,4 +112,15 @@ func overrideEnv(env, overrides []corev1.EnvVar) []corev1.EnvVar {
 
 func named(name string) func(corev1.EnvVar) bool {
 	return func(v corev1.EnvVar) bool { return v.Name == name }
+}
+
+func markBackfill(job *metav1.ObjectMeta, ttlSeconds *int32, s Start) {
+	if s.Backfill == 0 {
+		return
+	}
+	metav1.SetMetaDataLabel(job, BackfillAnnotation, strconv.Itoa(s.Backfill))
+	metav1.SetMetaDataAnnotation(job, annotationInstantiate, "manual")
+	if ttlSeconds != nil {
+		*ttlSeconds = max(*ttlSeconds, int32(MinBackfillTTL/time.Second))
+	}
 }

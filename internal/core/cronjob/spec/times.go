@@ -4,9 +4,10 @@ package spec
 
 import "time"
 
-// FormatTime formats a time for Plan.Because and errors.
+// FormatTime formats a time for logs, events and errors.
 func FormatTime(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
+// Earlier returns the earlier of two times.
 func Earlier(a, b time.Time) time.Time {
 	if b.Before(a) {
 		return b
@@ -14,6 +15,7 @@ func Earlier(a, b time.Time) time.Time {
 	return a
 }
 
+// Later returns the later of two times.
 func Later(a, b time.Time) time.Time {
 	if b.After(a) {
 		return b

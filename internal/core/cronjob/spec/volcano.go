@@ -17,7 +17,7 @@ import (
 	"github.com/drover-dev/drover/internal/core/schedule"
 )
 
-// This file converts Volcano objects. Their event texts are in events.go.
+// This file converts Volcano objects.
 
 // FromVolcano converts a Volcano CronJob. The result shares memory with it.
 func FromVolcano(c *batch.CronJob) *CronJob {

@@ -13,6 +13,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/drover-dev/drover/internal/controller/informers"
 	"github.com/drover-dev/drover/internal/controller/reconcile"
 	"github.com/drover-dev/drover/internal/core/cronjob"
 	"github.com/drover-dev/drover/internal/core/cronjob/spec"
@@ -43,6 +44,10 @@ func (c *Controller[C, J]) heldBy(key string) []any {
 func (s *cronSync[C, J]) syncHolds(ctx context.Context) error {
 	if len(s.c.heldBy(s.key)) == 0 {
 		s.state.released = nil
+		return nil
+	}
+	// Without the Backfills, a Job that one of them waits for would look unneeded. Every CronJob is enqueued once they are cached.
+	if s.c.backfills.in(s.facts.Namespace) == informers.Syncing {
 		return nil
 	}
 	holds := cronjob.ReviewHolds(s.observe(s.c.clock.Now()))

@@ -9,6 +9,7 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 
 	"github.com/drover-dev/drover/internal/apis/drover/v1alpha1"
+	"github.com/drover-dev/drover/internal/controller/informers"
 	"github.com/drover-dev/drover/internal/controller/reconciletest"
 	"github.com/drover-dev/drover/internal/core/cronjob"
 	"github.com/drover-dev/drover/internal/core/cronjob/spec"
@@ -135,4 +136,23 @@ func TestOlderClientsRequestIsMarkedFinishedWhenTheBuiltInControllerIsIdle(t *te
 	w.builtInStarts()
 	w.settle()
 	same(t, "progress", "2 succeeded, 0 failed, 0 active, 0 pending", w.annotatedBackfill().Progress())
+}
+
+func TestBackfillJobsAreKeptUntilTheBackfillsAreCached(t *testing.T) {
+	w := newMarkedWorld(t, "0 6 * * *")
+	w.apply("b", func(s *v1alpha1.BackfillSpec) { s.MaxParallel = 8 })
+	w.settle()
+	w.builtInPrunes()
+	w.start()
+	w.crds = informers.Syncing
+	cached := w.c.backfills.cache.List()
+	reconciletest.Must(t, w.c.backfills.cache.Replace(nil, ""))
+	w.pass(10 * time.Second)
+	same(t, "Jobs", 6, len(w.jobs()))
+
+	w.crds = informers.Available
+	reconciletest.Must(t, w.c.backfills.cache.Replace(cached, ""))
+	w.c.enqueue(w.cron())
+	w.pass(10 * time.Second)
+	same(t, "progress", "6 succeeded, 0 failed, 0 active, 0 pending", w.backfill().Progress())
 }

@@ -53,7 +53,8 @@ load() ( # release
 		libraries=$(ldd "${binaries[@]}" 2>/dev/null | grep -oP '\s\K/\S+' | sort -u || true)
 		cp --dereference --parents /etc/ssl/certs/ca-certificates.crt $libraries "$files"
 		chmod -R a+rX "$files"
-		import_image "drover-controller:$tag" "$files" '{"Entrypoint": ["/drover-controller"], "User": "65532:65532", "Env": ["GODEBUG=netdns=go"]}'
+		import_image "drover-controller:$tag" "$files" \
+			'{"Entrypoint": ["/drover-controller"], "User": "65532:65532", "Env": ["GODEBUG=netdns=go"]}'
 	fi
 	echo "$tag"
 )

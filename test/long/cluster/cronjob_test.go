@@ -7,7 +7,6 @@ import (
 	"maps"
 	"math/rand/v2"
 	"regexp"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -18,13 +17,12 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/watch"
 
-	"github.com/drover-dev/drover/internal/core/cronjob/spec"
+	"github.com/drover-dev/drover/internal/core/cronjob"
 	"github.com/drover-dev/drover/internal/testutil/testcluster"
 )
 
 // TestCronJobHandover moves CronJobs between kube-controller-manager and Drover several times a second, through two
-// scheduled times. Finished Jobs are pruned at once, so their names cannot prevent a second run. Drover must never repeat a run. The
-// built-in controller may, if a handover conflicts with the status write of the first; see docs/fault-testing.md.
+// scheduled times. Finished Jobs are pruned at once, so their names cannot prevent a second run.
 func TestCronJobHandover(t *testing.T) {
 	for _, version := range supportedVersions {
 		t.Run(version, func(t *testing.T) {
@@ -46,17 +44,17 @@ func TestCronJobHandover(t *testing.T) {
 				return patch(name, types.ApplyPatchType, "---\n{apiVersion: batch/v1, kind: CronJob, metadata: {name: "+name+", labels: {"+labels+"}}, spec: {"+
 					extra+`schedule: "@every 1m", concurrencyPolicy: Forbid, successfulJobsHistoryLimit: 0, jobTemplate: {spec: {`+podTemplate+"}}}}")
 			}
-			created := c.recordJobCreators()
+			created := c.countCreatedJobs()
 			names := []string{"observed", "adopted", "a", "b", "c", "d", "e", "f"}
 			for _, name := range names {
 				apply(name, "old: label", "startingDeadlineSeconds: 600, ")
 			}
 			cli("adopt", "adopted")
 			first := time.Now().Add(5 * time.Second).Truncate(time.Second)
-			var want []string
+			want := map[string]int{}
 			for _, name := range names {
 				patch(name, types.MergePatchType, fmt.Sprintf(`{"status":{"lastScheduleTime":%q}}`, first.Add(-time.Minute).Format(time.RFC3339)), "status")
-				want = append(want, spec.JobName(name, first), spec.JobName(name, first.Add(time.Minute)))
+				want[cronjob.JobName(name, first)], want[cronjob.JobName(name, first.Add(time.Minute))] = 1, 1
 			}
 			for _, due := range []time.Time{first, first.Add(time.Minute)} {
 				for ; time.Since(due) < 3*time.Second; time.Sleep(20 * time.Millisecond) {
@@ -71,19 +69,11 @@ func TestCronJobHandover(t *testing.T) {
 			c.await("("+first.Add(time.Minute).UTC().Format(time.RFC3339)+" ?){8}", "", "get", "cronjobs", "-o", "jsonpath={..lastScheduleTime}{..status.active}")
 			cli("suspend", "cronjobs", "--all")
 			c.await("", "", "get", "jobs", "-o", "name")
-			creators := created()
-			if got := slices.Sorted(maps.Keys(creators)); !slices.Equal(got, slices.Sorted(slices.Values(want))) {
-				t.Fatalf("created the Jobs %v, want %v", got, want)
+			if got := created(); !maps.Equal(got, want) {
+				t.Errorf("created Jobs %v, want %v", got, want)
 			}
-			for _, job := range want {
+			for job := range want {
 				name, _, _ := strings.Cut(job, "-")
-				switch by := creators[job]; {
-				case len(by) == 1:
-				case len(by) == 2 && by[1] == "kube-controller-manager" && slices.Contains(names[2:], name):
-					t.Logf("the built-in controller repeated %s, which %s had started", job, by[0])
-				default:
-					t.Errorf("%s was created by %v, want once", job, by)
-				}
 				if out := cli("history", name); !regexp.MustCompile(" started +" + job).MatchString(out) {
 					t.Errorf("the history lacks %s:\n%s", job, out)
 				}
@@ -100,23 +90,22 @@ func TestCronJobHandover(t *testing.T) {
 	}
 }
 
-// recordJobCreators watches the default namespace. The returned function stops, and reports the field managers that created each name.
-func (c *cluster) recordJobCreators() func() map[string][]string {
+// countCreatedJobs watches the default namespace. The returned function stops, and reports how often each name was created.
+func (c *cluster) countCreatedJobs() func() map[string]int {
 	w, err := c.kube.BatchV1().Jobs("default").Watch(c.t.Context(), metav1.ListOptions{ResourceVersion: "0"})
 	check(c.t, err)
-	creators := map[string][]string{}
+	counts := map[string]int{}
 	var reading sync.WaitGroup
 	reading.Go(func() {
 		for event := range w.ResultChan() {
 			if event.Type == watch.Added {
-				j := event.Object.(*batchv1.Job)
-				creators[j.Name] = append(creators[j.Name], j.ManagedFields[0].Manager)
+				counts[event.Object.(*batchv1.Job).Name]++
 			}
 		}
 	})
-	return func() map[string][]string {
+	return func() map[string]int {
 		w.Stop()
 		reading.Wait()
-		return creators
+		return counts
 	}
 }

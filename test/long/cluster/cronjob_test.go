@@ -17,7 +17,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/watch"
 
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/testutil/testcluster"
 )
 
@@ -54,7 +54,7 @@ func TestCronJobHandover(t *testing.T) {
 			want := map[string]int{}
 			for _, name := range names {
 				patch(name, types.MergePatchType, fmt.Sprintf(`{"status":{"lastScheduleTime":%q}}`, first.Add(-time.Minute).Format(time.RFC3339)), "status")
-				want[cronjob.JobName(name, first)], want[cronjob.JobName(name, first.Add(time.Minute))] = 1, 1
+				want[spec.JobName(name, first)], want[spec.JobName(name, first.Add(time.Minute))] = 1, 1
 			}
 			for _, due := range []time.Time{first, first.Add(time.Minute)} {
 				for ; time.Since(due) < 3*time.Second; time.Sleep(20 * time.Millisecond) {

@@ -12,11 +12,21 @@ import (
 	"github.com/drover-dev/drover/internal/testutil/testcluster"
 )
 
-// testdata/write-backup.sh wrote the fixture with commit 14f0c3a. The Job "unarchived" was deleted before it was archived.
-func TestBackupFormat1RestoresWhole(t *testing.T) {
+func TestBackupWithArchiveSchema1RestoresWhole(t *testing.T) {
 	t.Parallel()
+	restoreFixture(t, "testdata/backup-1.tar.gz") // written by commit 14f0c3a
+}
+
+func TestBackupWithArchiveSchema2RestoresWhole(t *testing.T) {
+	t.Parallel()
+	restoreFixture(t, "testdata/backup-2.tar.gz") // written by commit 4c8c9ba
+}
+
+// restoreFixture checks a file of testdata/write-backup.sh. The Job "unarchived" was deleted before it was archived.
+func restoreFixture(t *testing.T, file string) {
+	t.Helper()
 	dir := filepath.Join(t.TempDir(), "data")
-	run(t, testcluster.Binary(t), "--data-dir", dir, "restore", "testdata/backup-1.tar.gz")
+	run(t, testcluster.Binary(t), "--data-dir", dir, "restore", file)
 	testcluster.Start(t, testcluster.Options{Dir: dir, Durable: true})
 	for args, pattern := range map[string]string{
 		"kubectl get configmap settings -o jsonpath={.data.greeting}": `^grüß dich$`,

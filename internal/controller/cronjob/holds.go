@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/types"
@@ -43,24 +44,23 @@ func (c *Controller[C, J]) heldBy(key string) []any {
 // syncHolds removes the finalizer from the CronJob's Jobs whose evidence is stored.
 func (s *cronSync[C, J]) syncHolds(ctx context.Context) error {
 	if len(s.c.heldBy(s.key)) == 0 {
-		s.state.released = nil
+		s.state.released, s.state.recordedSince = nil, time.Time{}
 		return nil
 	}
 	// Without the Backfills, a Job that one of them waits for would look unneeded. Every CronJob is enqueued once they are cached.
 	if s.c.backfills.in(s.facts.Namespace) == informers.Syncing {
 		return nil
 	}
-	holds := cronjob.ReviewHolds(s.observe(s.c.clock.Now()))
+	holds := cronjob.ReviewHolds(s.observe(s.c.clock.Now()), s.state.recordedSince)
+	s.state.recordedSince = holds.RecordedSince
 	s.state.wakeBackfill(holds.Wake)
-	if !holds.LastSchedule.IsZero() {
-		status := s.facts.Status
-		status.LastSchedule = holds.LastSchedule
-		if err := s.store(ctx, status, spec.LedgerAnnotation, s.facts.Annotations[spec.LedgerAnnotation]); err != nil {
-			return err
-		}
-		holds = cronjob.ReviewHolds(s.observe(s.c.clock.Now()))
-	}
 	var errs []error
+	if holds.Status != nil {
+		errs = append(errs, s.store(ctx, *holds.Status, spec.LedgerAnnotation, s.facts.Annotations[spec.LedgerAnnotation]))
+		if errs[0] == nil {
+			s.c.invalidate(s.key, reconcile.Normal) // to review them again
+		}
+	}
 	for _, job := range holds.Stop {
 		if err := s.c.holds.StopJob(ctx, s.facts.Namespace, job.Name, job.UID); err != nil && !reconcile.IsGone(err) {
 			errs = append(errs, fmt.Errorf("stopping the pods of deleted Job %s: %w", job.Name, err))

@@ -12,7 +12,6 @@ import (
 	"github.com/drover-dev/drover/internal/controller/informers"
 	"github.com/drover-dev/drover/internal/controller/reconciletest"
 	"github.com/drover-dev/drover/internal/core/cronjob"
-	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/testutil/simulate"
 )
 
@@ -61,30 +60,27 @@ func TestJobThatCannotBePrunedCostsNoExtraWrite(t *testing.T) {
 	same(t, "requests", "GET cronjob, POST job, PUT cronjob status", w.takeRequests())
 }
 
-func TestReleasedRunKeepsItsNameUntilTheBuiltInControllerRecordsIt(t *testing.T) {
-	w := newMarkedWorld(t, "* * * * *", adopted, withLimits(0, 0))
-	w.optIn()
-	w.startWithoutStatus()
-	w.edit(released)
-	w.builtInPrunes()
-	w.pass(20 * time.Second)
-	same(t, "Jobs before it is recorded", []string{jobAt("c", "12:01:00")}, w.jobs())
-	w.builtInStarts()
-	w.settle()
-	same(t, "Jobs afterwards", nil, w.jobs())
-	w.checkInvariants()
-}
+// The built-in controller of Kubernetes 1.34 never records a Job whose name it finds taken.
+func TestStartThatAReleaseInterruptsIsRecordedByDrover(t *testing.T) {
+	for name, suspend := range map[string]bool{"running": false, "suspended": true} {
+		t.Run(name, func(t *testing.T) {
+			w := newMarkedWorld(t, "1 * * * *", adopted, withLimits(0, 0))
+			w.optIn()
+			w.startWithoutStatus()
+			w.edit(released)
+			w.edit(func(c *batchv1.CronJob) { c.Spec.Suspend = &suspend })
+			w.pass(time.Second)
+			same(t, "recorded", true, isStored(w.cron(), reconciletest.Start.Add(time.Minute)))
+			same(t, "active", 1, len(w.cron().Status.Active))
 
-func TestRunOfAReleasedAndSuspendedCronJobIsRecordedByDrover(t *testing.T) {
-	w := newMarkedWorld(t, "* * * * *", adopted, withLimits(0, 0))
-	w.startWithoutStatus()
-	w.edit(func(c *batchv1.CronJob) { delete(c.Annotations, spec.AnnotationScheduledBy) })
-	w.builtInPrunes()
-	w.pass(30 * time.Second)
-	same(t, "Jobs while a create may be in flight", []string{jobAt("c", "12:01:00")}, w.jobs())
-	w.pass(time.Minute)
-	same(t, "Jobs", nil, w.jobs())
-	same(t, "recorded", true, isStored(w.cron(), reconciletest.Start.Add(time.Minute)))
+			w.builtInPrunes()
+			w.pass(50 * time.Second)
+			same(t, "Jobs while a create may be in flight", []string{jobAt("c", "12:01:00")}, w.jobs())
+			w.pass(10 * time.Second)
+			same(t, "Jobs afterwards", nil, w.jobs())
+			w.checkInvariants()
+		})
+	}
 }
 
 func TestFinalizerDoesNotOutliveTheCronJob(t *testing.T) {

@@ -451,7 +451,7 @@ type auditedCronAPI struct {
 
 func (a auditedCronAPI) StoreCronStatus(ctx context.Context, before, after *batchv1.CronJob) (string, error) {
 	facts := spec.FromBatch(before)
-	since := cmp.Or(facts.Status.LastSchedule, facts.Created)
+	since := cmp.Or(spec.FromBatch(after).Status.LastSchedule, facts.Created)
 	schedule := cronjob.Read(facts, time.LoadLocation, time.UTC).Schedule
 	if a.w.cfg.Marked && !facts.Adopted && !facts.Spec.Suspend && schedule.Between(since, a.w.clock.Now()).Count > 0 {
 		a.w.t.Errorf("write to %s, which the built-in controller schedules", before.Name)

@@ -3,6 +3,7 @@
 package cronjob
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -53,26 +54,29 @@ type Holds struct {
 	// Stop lists the Jobs that must stay although they were deleted while they ran. The garbage collector deletes the pods of a
 	// background deletion only after the Job, so these need a foreground deletion.
 	Stop []Deletion
-	// LastSchedule, if set, must be written to the status of a released and suspended CronJob. The built-in controller does not
-	// record that start before a resume, and has no start to write that this could conflict with.
-	LastSchedule time.Time
+	// Status, if set, must be written to a CronJob that was released before Drover had stored a start.
+	Status *spec.Status
+	// RecordedSince is when the status of a released CronJob was first seen with all its held starts. Pass it to the next review.
+	RecordedSince time.Time
 	// Wake is when a hold ends without a watch event, or zero.
 	Wake time.Time
 }
 
 // ReviewHolds decides on the Jobs of o that have the finalizer. It reads only stored state and ignores o.Memory, so a failed write
 // or a stale cache can delay a release, but never hasten it.
-func ReviewHolds(o Observed) (h Holds) {
+func ReviewHolds(o Observed, recordedSince time.Time) (h Holds) {
 	c := o.CronJob
 	ledger, _ := record.DecodeLedger(record.Stored(c), c.UID) // an invalid one has no results
 	neededByBackfill := backfill.Needs(c, o.Now)
+	handingOver := o.Rules.Role == spec.Observer && h.handOver(o, recordedSince)
 	for i := range o.Children {
 		job := &o.Children[i]
 		if !job.Held {
 			continue
 		}
 		stopped := job.Deleting && !job.Finished()
-		needed := h.awaitsStart(o, job, ledger.Suspended) || neededByBackfill(job)
+		unstored := o.Rules.Role != spec.Observer && job.Due.After(c.Status.LastSchedule)
+		needed := job.ScheduledBy(c.Name) && (unstored || handingOver) || neededByBackfill(job)
 		// A stopped Job will never have a result.
 		if ledger.Results.Kept && !stopped && !job.Due.IsZero() && !o.CannotStore {
 			needed = needed || !job.Finished() || ledger.Results.Lacks(job.Due, job.Result)
@@ -87,48 +91,58 @@ func ReviewHolds(o Observed) (h Holds) {
 	return h
 }
 
-// awaitsStart reports whether a controller would start the time of job again if its name were free. suspended is when Drover first saw
-// the current suspension, or zero.
-func (h *Holds) awaitsStart(o Observed, job *spec.Child, suspended time.Time) bool {
-	c, r := o.CronJob, o.Rules
-	if !job.ScheduledBy(c.Name) || !job.Due.After(c.Status.LastSchedule) {
+// releaseMargin covers a create that the built-in controller has already sent. The API server ends a request after a minute.
+const releaseMargin = time.Minute
+
+// handOver reports whether the regular Jobs of a released CronJob must still keep their names.
+//
+// If the release came between the creation of a Job and the status write, the built-in controller tries to start that time too. In
+// Kubernetes 1.37 it then finds the Job and records it. In 1.34 it fails and retries until the next scheduled time, and for a
+// suspended CronJob it does nothing before a resume. So Drover completes its own write.
+func (h *Holds) handOver(o Observed, recordedSince time.Time) bool {
+	c := o.CronJob
+	held, status := false, c.Status
+	for i := range o.Children {
+		job := &o.Children[i]
+		if !job.Held || !job.ScheduledBy(c.Name) {
+			continue
+		}
+		held = true
+		if !job.Due.After(c.Status.LastSchedule) || isSuperseded(o, job) {
+			continue
+		}
+		status.LastSchedule = spec.Later(status.LastSchedule, job.Due)
+		if !job.Finished() && !spec.Lists(status.Active, job.UID) { // or Forbid would overlook it
+			status.Active = append(slices.Clip(status.Active), reference(o, job))
+		}
+	}
+	if !held {
 		return false
 	}
-	if r.Role != spec.Observer {
-		return true
-	}
-	// The CronJob was released between the creation of the Job and the status write.
-	if c.Spec.Suspend {
-		// A create that the built-in controller sent before the suspension may still arrive, and must find the name taken.
-		if !h.waitUntil(spec.Later(job.Created, suspended).Add(releaseMargin), o.Now) {
-			h.LastSchedule = spec.Later(h.LastSchedule, job.Due)
+	if status.LastSchedule.After(c.Status.LastSchedule) {
+		// A conflict is harmless for a time whose name is held, so only later times count.
+		recorded := *c
+		recorded.Status.LastSchedule = status.LastSchedule
+		o.CronJob = &recorded
+		if at := QuietAt(o); at.After(o.Now) {
+			h.Wake = at
+		} else {
+			h.Status = &status
 		}
 		return true
 	}
-	if r.Schedule == nil {
-		return false
+	// A retry that the built-in controller sent before it saw the status must still find the name taken.
+	h.RecordedSince = cmp.Or(recordedSince, o.Now)
+	if end := h.RecordedSince.Add(releaseMargin); o.Now.Before(end) {
+		h.Wake = end
+		return true
 	}
-	// The built-in controller finds the Job by its name and records it. It never does so once the deadline or the next scheduled time
-	// has passed, and then it cannot repeat the run either.
-	end := r.Schedule.Next(job.Due)
-	if deadline := c.Spec.StartingDeadline; deadline != nil && (end.IsZero() || job.Due.Add(*deadline).Before(end)) {
-		end = job.Due.Add(*deadline)
-	}
-	return h.waitUntil(end.Add(releaseMargin), o.Now)
+	return false
 }
 
-// releaseMargin covers the built-in controller's clock, and a request that it has already sent. The API server ends one after a minute.
-const releaseMargin = time.Minute
-
-// waitUntil reports whether end is still to come, and then requests a review at that time.
-func (h *Holds) waitUntil(end, now time.Time) bool {
-	if !now.Before(end) {
-		return false
-	}
-	if h.Wake.IsZero() || end.Before(h.Wake) {
-		h.Wake = end
-	}
-	return true
+// isSuperseded reports whether a later time has come, after which the built-in controller never starts that of job.
+func isSuperseded(o Observed, job *spec.Child) bool {
+	return o.Rules.Schedule != nil && o.Rules.Schedule.Between(job.Due, o.Now).Count > 0
 }
 
 // quietMargin is how far the next scheduled time must be for a write to a CronJob that the built-in controller schedules.

@@ -96,6 +96,7 @@ func (c *Cluster) stop() {
 
 // For returns the same cluster with failures reported to tb, for a subtest.
 func (c *Cluster) For(tb testing.TB) *Cluster {
+	tb.Helper()
 	other := *c
 	other.tb = tb
 	return &other

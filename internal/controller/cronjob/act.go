@@ -45,6 +45,7 @@ func (s *cronSync[C, J]) act(ctx context.Context, p cronjob.Plan) cronjob.Outcom
 }
 
 func (s *cronSync[C, J]) delete(ctx context.Context, d cronjob.Deletion) error {
+	s.c.deletedJobs.Request(d.UID) // so that the Job controller creates no pod for it while the Job watch lags
 	err := s.c.api.DeleteJobWithPods(ctx, s.cron.GetNamespace(), d.Name, d.UID)
 	if err == nil {
 		s.c.log.Debug("Deleted Job", "cronJob", s.key, "job", s.cron.GetNamespace()+"/"+d.Name, "uid", d.UID)

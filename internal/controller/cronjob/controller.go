@@ -68,6 +68,7 @@ type Controller[C, J apiObject] struct {
 
 	crons        cache.Indexer
 	jobs         cache.Indexer // has the indexes jobsOfCronJob and heldJobs
+	deletedJobs  *informers.DeletedJobs
 	histories    resource[*v1alpha1.CronJobHistory]
 	backfills    resource[*v1alpha1.Backfill] // has the index backfillsOfCronJob
 	synced       []cache.InformerSynced
@@ -92,6 +93,7 @@ func New(cfg Config, client kubernetes.Interface, caches *informers.KubeCaches, 
 	}
 	status := statuswriter.New(client.BatchV1().RESTClient(), "cronjobs")
 	c := newController(batchCronKind(), cfg, cronClient{client, status}, events, clk, log)
+	c.deletedJobs = caches.DeletedJobs
 	c.holds = jobhold.Client{Kube: client}
 	crons, jobs := caches.CronJobs(), caches.Jobs()
 	var slim informers.CacheTransformer // the Job controller sets the same transform
@@ -122,6 +124,7 @@ func newController[C, J apiObject](kind cronKind[C, J], cfg Config, api cronAPI[
 		kind: kind, cfg: cfg, api: api, events: events, clock: clk, log: log,
 		runner: reconcile.NewRunner(log), queue: reconcile.NewFairQueue(kind.name, cfg.Workers, clk), alarms: newAlarms(),
 		histories: missingResource[*v1alpha1.CronJobHistory](nil), backfills: missingResource[*v1alpha1.Backfill](kind.backfillIndexers()),
+		deletedJobs: informers.NewDeletedJobs(),
 	}
 	c.awake.Store(new(clk.Now()))
 	c.optedIn.Store(&sets.Set[string]{})

@@ -32,6 +32,7 @@ func NewVolcano(cfg Config, kube kubernetes.Interface, vc *client.Client, caches
 		return nil, fmt.Errorf("configuring the Volcano CronJob controller: %w", err)
 	}
 	c := newController(volcanoCronKind(), cfg, vcCronClient{vc}, events, clk, log)
+	c.deletedJobs = caches.DeletedJobs
 	var slim informers.CacheTransformer
 	crons := informers.InNamespaces(caches.Namespaces, func(namespace string) cache.SharedIndexInformer {
 		return client.NewInformer(vc.CronJobs(namespace), &batch.CronJob{}, informers.VolcanoResync, cache.Indexers{})

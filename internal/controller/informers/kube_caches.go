@@ -22,6 +22,8 @@ import (
 //
 // It does not use client-go's SharedInformerFactory, which links an informer and a lister for every Kubernetes resource.
 type KubeCaches struct {
+	DeletedJobs *DeletedJobs
+
 	client     kubernetes.Interface
 	resync     time.Duration
 	namespaces []string // empty: all
@@ -36,7 +38,10 @@ type KubeCaches struct {
 // NewKubeCaches returns caches for the given namespaces, or for all if there are none. Only informers that are
 // requested before Start run.
 func NewKubeCaches(client kubernetes.Interface, resync time.Duration, namespaces []string) *KubeCaches {
-	return &KubeCaches{client: client, resync: resync, namespaces: slices.Clone(namespaces), informers: map[string]cache.SharedIndexInformer{}}
+	return &KubeCaches{
+		DeletedJobs: NewDeletedJobs(),
+		client:      client, resync: resync, namespaces: slices.Clone(namespaces), informers: map[string]cache.SharedIndexInformer{},
+	}
 }
 
 // Unshared returns caches of the same namespaces that share nothing with k.

@@ -22,6 +22,7 @@ import (
 type VolcanoCaches struct {
 	Jobs, Groups, Commands, Queues cache.SharedIndexInformer
 	Namespaces                     []string // empty: all
+	DeletedJobs                    *DeletedJobs
 	once                           sync.Once
 }
 
@@ -73,8 +74,9 @@ func NewVolcanoCaches(vc *client.Client, namespaces []string) (*VolcanoCaches, e
 		Commands: follow(func(namespace string) cache.SharedIndexInformer {
 			return client.NewInformer(vc.Commands(namespace), &bus.Command{}, VolcanoResync, CommandIndexers)
 		}),
-		Queues:     client.NewInformer(vc.Queues(), &scheduling.Queue{}, VolcanoResync, cache.Indexers{}),
-		Namespaces: namespaces,
+		Queues:      client.NewInformer(vc.Queues(), &scheduling.Queue{}, VolcanoResync, cache.Indexers{}),
+		Namespaces:  namespaces,
+		DeletedJobs: NewDeletedJobs(),
 	}
 	err := errors.Join(v.Jobs.SetTransform(slim.VCJob), v.Groups.SetTransform(slim.DropManagedFields), v.Queues.SetTransform(slim.DropManagedFields))
 	if err != nil {

@@ -92,7 +92,8 @@ type Controller struct {
 	queue   reconcile.Queue
 	orphans reconcile.Queue
 	ttl     *reconcile.TTL[*batchv1.Job]
-	states  *jobStates
+	states  reconcile.States[types.UID, jobState] // of unfinished Jobs
+	deleted *informers.DeletedJobs
 	freed   reconcile.States[types.UID, struct{}] // pods whose finalizer removal the cache does not show yet
 }
 
@@ -118,7 +119,7 @@ func New(cfg Config, client kubernetes.Interface, caches *informers.KubeCaches, 
 	if err := errors.Join(jobs.AddIndexers(jobIndexers), jobs.AddIndexers(reconcile.GateIndexers())); err != nil {
 		return nil, fmt.Errorf("indexing Jobs: %w", err)
 	}
-	jc.jobs, jc.pods = jobs.GetIndexer(), pods.GetIndexer()
+	jc.jobs, jc.pods, jc.deleted = jobs.GetIndexer(), pods.GetIndexer(), caches.DeletedJobs
 	jc.attachGate(client, jobs.HasSynced)
 	var slim informers.CacheTransformer
 	if err := errors.Join(jobs.SetTransform(slim.Job), pods.SetTransform(slim.Pod)); err != nil {
@@ -150,7 +151,7 @@ func newController(cfg Config, api jobAPI, events reconcile.EventSink, c clock.W
 		runner:  reconcile.NewRunner(log),
 		queue:   newQueue("job", cfg.Workers),
 		orphans: newQueue("job_orphan_pod", cfg.Workers/2),
-		states:  newJobStates(),
+		deleted: informers.NewDeletedJobs(),
 	}
 	jc.ttl = jc.newTTL(newQueue("ttl_jobs_to_delete", cfg.Workers/4))
 	return jc

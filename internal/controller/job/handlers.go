@@ -65,7 +65,7 @@ func (c *Controller) jobUpdated(before, after *batchv1.Job) {
 }
 
 func (c *Controller) jobDeleted(j *batchv1.Job) {
-	c.states.markDeleted(j.UID)
+	c.markGone(j.UID)
 	c.cfg.Gate.JobChanged(j, nil)
 	if !c.managedElsewhere(j) {
 		c.orphans.Add(jobOrphanKey(j))

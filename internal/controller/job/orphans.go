@@ -97,14 +97,14 @@ var errOwnerNotCached = errors.New("its Job exists and is not in the cache yet")
 // Differs: upstream trusts its cache.
 func (c *Controller) confirmOwnerDeleted(ctx context.Context, p *corev1.Pod) (bool, error) {
 	ref := metav1.GetControllerOfNoCopy(p)
-	if ref == nil || c.states.isDeleted(ref.UID) {
+	if ref == nil || c.deleted.IsGone(ref.UID) {
 		return true, nil
 	}
 	j, err := c.api.Job(ctx, p.Namespace, ref.Name)
 	switch {
 	case apierrors.IsNotFound(err), err == nil && j.UID != ref.UID:
 		if c.jobByUID(ref.UID) == nil { // a pod can carry the UID of a live Job in another namespace
-			c.states.markDeleted(ref.UID)
+			c.markGone(ref.UID)
 		}
 		return true, nil
 	case err != nil:

@@ -9,7 +9,6 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/utils/lru"
 
 	"github.com/drover-dev/drover/internal/controller/reconcile"
 	"github.com/drover-dev/drover/internal/core/job"
@@ -130,25 +129,4 @@ func (s *jobState) catchUp() {
 	}
 }
 
-// jobStates holds the state of every unfinished Job, and the UIDs of recently deleted Jobs.
-type jobStates struct {
-	reconcile.States[types.UID, jobState]
-
-	deleted *lru.Cache
-}
-
-const maxDeletedUIDs = 1 << 14
-
-func newJobStates() *jobStates { return &jobStates{deleted: lru.New(maxDeletedUIDs)} }
-
 func newJobState() *jobState { return &jobState{unresolved: map[string]job.Creation{}} }
-
-func (s *jobStates) markDeleted(uid types.UID) {
-	s.deleted.Add(uid, nil)
-	s.Delete(uid)
-}
-
-func (s *jobStates) isDeleted(uid types.UID) bool {
-	_, ok := s.deleted.Get(uid)
-	return ok
-}

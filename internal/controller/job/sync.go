@@ -41,7 +41,7 @@ func (c *Controller) syncJob(ctx context.Context, key string) error {
 	if job.Finished(cached) != nil {
 		return nil // before creating state that no later event would drop
 	}
-	if c.states.isDeleted(cached.UID) {
+	if c.deleted.IsGone(cached.UID) {
 		return nil // confirmed by the API server; the cache is behind
 	}
 	if m := cached.Spec.CompletionMode; m != nil && *m != batchv1.NonIndexedCompletion && *m != batchv1.IndexedCompletion {
@@ -156,6 +156,11 @@ func (s *jobSync) run(ctx context.Context) error {
 	if plan.AccountFirst {
 		if upToDate, err := s.account(limiter.WithClass(ctx, limiter.Start)); err != nil || !upToDate || len(s.errs) > 0 {
 			return errors.Join(append(s.errs, err)...) // a pod that kept its finalizer would count as failed
+		}
+	}
+	if len(plan.Create) > 0 {
+		if exists, err := s.confirmExists(ctx); err != nil || !exists {
+			return err
 		}
 	}
 	s.delete(ctx, plan.Delete)

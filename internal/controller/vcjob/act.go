@@ -60,7 +60,7 @@ func (s *jobSync) execute(ctx context.Context, o vcjob.Observed, plan vcjob.Plan
 		if err := s.c.api.DeleteGroup(ctx, g); err != nil && !reconcile.IsGone(err) {
 			return false, fmt.Errorf("deleting PodGroup %q: %w", g.Name, err)
 		}
-		s.state.groupGone = g.UID
+		s.state.groupGone, s.state.hadGroup = g.UID, false
 		s.state.group.Reset()
 		again = true
 	}
@@ -136,6 +136,11 @@ func (s *jobSync) provision(ctx context.Context, o vcjob.Observed, plan vcjob.Pl
 	if wait := s.state.retryAt.Sub(o.Now); wanted && wait > 0 {
 		s.wake(wait) // backing off after a rejection
 		return false, nil
+	}
+	if wanted {
+		if exists, err := s.confirmExists(ctx); err != nil || !exists {
+			return false, err
+		}
 	}
 	did := false
 	if plan.Prepare {

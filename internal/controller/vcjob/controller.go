@@ -77,10 +77,11 @@ type Controller struct {
 	synced     []cache.InformerSynced
 	caches     *informers.VolcanoCaches
 
-	queue  reconcile.Queue
-	ttl    *reconcile.TTL[*batch.Job]
-	states reconcile.States[types.UID, jobState]
-	runner *reconcile.Runner
+	queue   reconcile.Queue
+	ttl     *reconcile.TTL[*batch.Job]
+	states  reconcile.States[types.UID, jobState]
+	deleted *informers.DeletedJobs
+	runner  *reconcile.Runner
 }
 
 // New returns a Controller. It starts nothing; the caller starts the informers of kubeCaches.
@@ -103,7 +104,7 @@ func New(cfg Config, kube kubernetes.Interface, vc *client.Client, kubeCaches *i
 	var slim informers.CacheTransformer
 	jobs, groups, commands, queues := caches.Jobs, caches.Groups, caches.Commands, caches.Queues
 	priorities := kubeCaches.PriorityClasses()
-	vj.caches = caches
+	vj.caches, vj.deleted = caches, caches.DeletedJobs
 	if cfg.Options.Native {
 		natives := kubeCaches.PodGroups()
 		vj.natives = natives.GetIndexer()
@@ -137,8 +138,9 @@ func newController(cfg Config, api apiServer, events reconcile.EventSink, clk cl
 	cfg.Options.MaxPerStep = cmp.Or(cfg.Options.MaxPerStep, vcjob.DefaultOptions().MaxPerStep)
 	c := &Controller{
 		cfg: cfg, api: api, events: events, clock: clk, log: log, generateKeys: newSSHKeys,
-		queue:  reconcile.NewFairQueue("vcjob", cfg.Workers, clk),
-		runner: reconcile.NewRunner(log),
+		queue:   reconcile.NewFairQueue("vcjob", cfg.Workers, clk),
+		runner:  reconcile.NewRunner(log),
+		deleted: informers.NewDeletedJobs(),
 	}
 	if cfg.Admission != nil {
 		cfg.Admission.OnDecision(c.queue.Add)

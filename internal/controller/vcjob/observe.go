@@ -42,6 +42,7 @@ func (s *jobSync) observe() (vcjob.Observed, error) {
 		Prepared: s.state.prepared == s.generation(), Dropped: s.state.dropped, Taken: s.state.takenNames(),
 		Rejection: s.state.rejection, RejectionReason: s.state.rejectionReason, Priorities: s.priorities(), Now: now, Options: c.cfg.Options,
 	}
+	s.noteCollection(o)
 	if c.cfg.Admission != nil && o.Group != nil {
 		o.Grant = c.cfg.Admission.Grant(o.Group)
 	}

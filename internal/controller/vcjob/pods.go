@@ -25,6 +25,9 @@ func (s *jobSync) create(ctx context.Context, o vcjob.Observed, creations []vcjo
 	}
 	var rejection error
 	limiter.SlowStartBatch(ctx, len(creations), func(i int) bool {
+		if i > 0 && s.c.deleted.IsRequested(s.job.UID) { // a long series of creates must not outlast the Job; the next step checks it
+			return false
+		}
 		err := s.createOne(ctx, builder, creations[i])
 		if err == nil {
 			return true

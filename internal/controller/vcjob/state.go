@@ -36,9 +36,12 @@ type jobState struct {
 	// Only the worker that syncs the Job uses the remaining fields.
 
 	// known holds the cached pods as of the last sync, to detect deletions.
-	known         map[types.UID]*corev1.Pod
-	gone          []vcjob.Gone // evictions that are not handled yet
-	statusUnknown bool         // the response to a status write was lost, so the Job must be read again
+	known map[types.UID]*corev1.Pod
+	gone  []vcjob.Gone // evictions that are not handled yet
+	// mayBeDeleted means that another client has deleted a pod or the PodGroup since the Job was last known to exist.
+	mayBeDeleted  bool
+	hadGroup      bool // at the last decision, and the controller has not deleted it since
+	statusUnknown bool // the response to a status write was lost, so the Job must be read again
 	// The controller's own pod writes, until the cache shows them.
 	created  map[types.UID]*corev1.Pod
 	marked   map[types.UID]string // with the value of vcjob.RestartKey
@@ -113,6 +116,7 @@ func (s *jobState) noteGone(g vcjob.Gone) {
 func (s *jobState) noteGonePod(p *corev1.Pod, now time.Time) {
 	s.replacements.Observe(p.Name, p.CreationTimestamp.Time, now)
 	_, marked := s.marked[p.UID]
+	s.mayBeDeleted = s.mayBeDeleted || !s.deleting[p.UID]
 	if g, ok := vcjob.GoneFrom(p, now); ok && !marked && !s.deleting[p.UID] {
 		s.noteGone(g)
 	}

@@ -32,6 +32,9 @@ func (c *Controller) syncJob(ctx context.Context, key string) error {
 	if cached == nil {
 		return c.dropCommands(ctx, key)
 	}
+	if c.deleted.IsGone(cached.UID) {
+		return nil // confirmed by the API server; the cache is behind
+	}
 	if vcjob.TooLarge(cached) {
 		c.events.Event(cached, corev1.EventTypeWarning, vcjob.ReasonFailedCreate, fmt.Sprintf("The job exceeds the limit of %d pods", vcjob.MaxPods))
 		return nil

@@ -49,6 +49,9 @@ type PodTracker struct {
 	failedIndexes indexset.Set
 	failedText    string
 
+	// deletionSeen means that a pod was deleted since the Job was last known to exist.
+	deletionSeen bool
+
 	losses  losses
 	record  backoff.Record
 	toFold  []*entry // finished or failed, and not yet in record
@@ -184,6 +187,9 @@ func (s jobSettings) equal(o jobSettings) bool {
 // Observe applies a version of a pod, unless a newer one is known. It reports whether a decision could change.
 func (pt *PodTracker) Observe(p *corev1.Pod) bool {
 	e := pt.entries[p.UID]
+	if p.DeletionTimestamp != nil && (e == nil || !e.isDeleting()) {
+		pt.deletionSeen = true
+	}
 	if e == nil {
 		e = &entry{pod: p, slot: -1}
 		pt.entries[p.UID] = e
@@ -235,6 +241,9 @@ func (pt *PodTracker) Gone(uid types.UID) bool {
 	if e == nil {
 		return false
 	}
+	if !e.deleting {
+		pt.deletionSeen = true
+	}
 	pt.markLost(e)
 	pt.removeFromTotals(e)
 	delete(pt.entries, uid)
@@ -244,6 +253,13 @@ func (pt *PodTracker) Gone(uid types.UID) bool {
 	}
 	return true
 }
+
+// JobMayBeDeleted reports whether another client has deleted a pod since ConfirmJob. The garbage collector does that to the pods of a
+// deleted Job, finished ones included.
+func (pt *PodTracker) JobMayBeDeleted() bool { return pt.deletionSeen }
+
+// ConfirmJob records that the Job still existed after the deletions that were observed so far.
+func (pt *PodTracker) ConfirmJob() { pt.deletionSeen = false }
 
 // MarkDeleting records a successful delete request.
 func (pt *PodTracker) MarkDeleting(d Deletion) {

@@ -124,14 +124,16 @@ func TestDeletionEndsAReportedProblem(t *testing.T) {
 }
 
 func TestLogsThatAreNotRetainedAreNotSent(t *testing.T) {
-	withNotifier(t, "logLines: 5", func(f *fixture) {
-		j, pod := f.newRun("a", batchv1.JobFailed)
-		j.Annotations[job.RetainFailedLogsAnnotation] = "false"
-		f.add(j, pod)
-		if text := f.expect(time.Minute, nightlyFailed); strings.Contains(text, "fake logs") {
-			f.t.Errorf("the message has the log:\n%s", text)
-		}
-	})
+	for _, spelling := range []string{"false", "False", "0"} {
+		withNotifier(t, "logLines: 5", func(f *fixture) {
+			j, pod := f.newRun("a", batchv1.JobFailed)
+			j.Annotations[job.RetainFailedLogsAnnotation] = spelling
+			f.add(j, pod)
+			if text := f.expect(time.Minute, nightlyFailed); strings.Contains(text, "fake logs") {
+				f.t.Errorf("the message has the log:\n%s", text)
+			}
+		})
+	}
 }
 
 func TestDiscardedWritesAreReported(t *testing.T) {

@@ -5,6 +5,7 @@ package notify
 import (
 	"cmp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -134,7 +135,7 @@ func newWorkload(o metav1.Object, cliKind, apiVersion, kind string) *workload {
 			Namespace: o.GetNamespace(), Name: o.GetName(), UID: o.GetUID(), ResourceVersion: o.GetResourceVersion(), CreationTimestamp: o.GetCreationTimestamp(),
 		},
 		subject: subject{cliKind, o.GetNamespace(), o.GetName()}, cliKind: cliKind,
-		privateLogs: o.GetAnnotations()[job.RetainFailedLogsAnnotation] == "false",
+		privateLogs: hasPrivateLogs(o),
 		retryOf:     limited(cmp.Or(o.GetAnnotations()[job.RetryOfAnnotation], o.GetAnnotations()[job.RerunOfAnnotation])),
 		targets:     limited(o.GetAnnotations()[TargetsKey]), after: limited(o.GetAnnotations()[AfterKey]),
 	}
@@ -212,4 +213,10 @@ func summarizeCronJob(c metav1.Object, cliKind, apiVersion string, template map[
 		}
 	}
 	return w
+}
+
+// hasPrivateLogs accepts every spelling of false that admission does, such as "False" and "0".
+func hasPrivateLogs(o metav1.Object) bool {
+	retain, err := strconv.ParseBool(o.GetAnnotations()[job.RetainFailedLogsAnnotation])
+	return err == nil && !retain
 }

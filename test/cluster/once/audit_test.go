@@ -37,6 +37,10 @@ func (w write) createdJob() bool {
 	return w.Verb == "create" && w.ObjectRef.Resource == "jobs" && w.ResponseStatus.Code == 201
 }
 
+func (w write) mayHaveCreatedJob() bool {
+	return w.Verb == "create" && w.ObjectRef.Resource == "jobs" && w.ResponseStatus.Code == 504
+}
+
 func (w write) String() string {
 	o := w.ObjectRef
 	return fmt.Sprintf("%s: %s %s %s: %d", w.by(), w.Verb, filepath.Join(o.Resource, o.Subresource), o.Name, w.ResponseStatus.Code)

@@ -128,9 +128,21 @@ func (s scenario) wantOnce(n int) {
 			s.t.Errorf("%s ran %d times: %v", run, len(attempts), attempts)
 		}
 	}
-	jobs := filter(readWrites(s.t, s.Cluster, s.namespace), write.createdJob)
-	if len(runs) != n || len(jobs) != n {
-		s.t.Errorf("%d scheduled times ran in %d Jobs, want %d", len(runs), len(jobs), n)
+	jobs, names := 0, map[string]bool{}
+	writes := readWrites(s.t, s.Cluster, s.namespace)
+	for _, w := range filter(writes, write.createdJob) {
+		jobs++
+		names[w.ObjectRef.Name] = true
+	}
+	// The create of a killed client is logged as a timeout. If no other create of that name succeeded, it is the one that was stored.
+	for _, w := range filter(writes, write.mayHaveCreatedJob) {
+		if !names[w.ObjectRef.Name] {
+			jobs++
+			names[w.ObjectRef.Name] = true
+		}
+	}
+	if len(runs) != n || jobs != n {
+		s.t.Errorf("%d scheduled times ran in %d Jobs, want %d", len(runs), jobs, n)
 	}
 }
 

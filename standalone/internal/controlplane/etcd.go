@@ -64,6 +64,7 @@ func startEtcd(ctx context.Context, c *Config, fatal func(error)) (*embed.Etcd, 
 	log := zapslog.New(c.Log.With("component", "etcd"), fatal)
 	cfg.ZapLoggerBuilder = embed.NewZapLoggerBuilder(log)
 
+	awaitWALUnlocked(ctx, cfg.Dir)
 	e, err := embed.StartEtcd(cfg)
 	if err != nil {
 		return nil, storeError(c.EtcdDir, err)

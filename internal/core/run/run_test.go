@@ -159,11 +159,13 @@ func TestRetriesKeepTheScheduledTime(t *testing.T) {
 		job  func(metav1.ObjectMeta) metav1.Object
 	}{
 		"batch/v1": {
-			batchv1.CronJobScheduledTimestampAnnotation, Ref{KindCronJob, "c"},
+			batchv1.CronJobScheduledTimestampAnnotation,
+			Ref{KindCronJob, "c"},
 			func(m metav1.ObjectMeta) metav1.Object { return &batchv1.Job{ObjectMeta: m} },
 		},
 		"batch.volcano.sh/v1alpha1": {
-			batch.ScheduledKey, Ref{KindVolcanoCronJob, "c"},
+			batch.ScheduledKey,
+			Ref{KindVolcanoCronJob, "c"},
 			func(m metav1.ObjectMeta) metav1.Object { return &batch.Job{ObjectMeta: m} },
 		},
 	} {

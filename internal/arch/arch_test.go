@@ -23,7 +23,7 @@ const module = "github.com/drover-dev/drover/"
 // layers orders the packages of both modules. A package may import its own subpackages and those of earlier rows, but no other
 // package of its row.
 var layers = [][]string{
-	{"internal/apis", "internal/core/indexset", "internal/core/backoff", "internal/core/podstate", "internal/core/schedule", "internal/core/suggest", "internal/core/gang", "internal/core/pipeline", "internal/atomicfile", "internal/certs", "internal/podlogs", "internal/version", "deploy"},
+	{"internal/apis", "internal/core/run", "internal/core/indexset", "internal/core/backoff", "internal/core/podstate", "internal/core/schedule", "internal/core/suggest", "internal/core/gang", "internal/core/pipeline", "internal/atomicfile", "internal/certs", "internal/podlogs", "internal/version", "deploy"},
 	{"internal/core/cronjob/spec"},
 	{"internal/core/cronjob/record"},
 	{"internal/core/cronjob/backfill"},

@@ -1,0 +1,32 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package run
+
+import batchv1 "k8s.io/api/batch/v1"
+
+// AdmittedCondition is False while a Job waits for a start condition, and True while it may create pods.
+const AdmittedCondition batchv1.JobConditionType = "drover.dev/Admitted"
+
+// The reasons why a Job or Volcano Job is Held, and why it fails without having started.
+const (
+	ReasonWaitingForDependency = "WaitingForDependency"
+	ReasonWaitingForGroup      = "WaitingForGroup"
+	ReasonInvalidCondition     = "InvalidStartCondition"
+	ReasonDependencyCycle      = "DependencyCycle"
+
+	ReasonDependencyFailed  = "DependencyFailed"
+	ReasonDependencyTimeout = "DependencyTimeout"
+)
+
+// IsWait reports whether reason is that of a Job which waits for a start condition.
+func IsWait(reason string) bool {
+	switch reason {
+	case ReasonWaitingForDependency, ReasonWaitingForGroup, ReasonInvalidCondition, ReasonDependencyCycle:
+		return true
+	}
+	return false
+}
+
+func isUpstreamFailure(reason string) bool {
+	return reason == ReasonDependencyFailed || reason == ReasonDependencyTimeout
+}

@@ -3,15 +3,15 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/drover-dev/drover/internal/apis/volcano/batch"
+	"github.com/drover-dev/drover/internal/core/run"
 )
 
 // Namespace selects the runs of a namespace.
@@ -76,10 +76,8 @@ func (r *Reader) showsPod(ctx context.Context, pod *corev1.Pod) (bool, error) {
 		return true, nil
 	}
 	_, version, err := r.open(ctx)
-	owner, kind := metav1.GetControllerOfNoCopy(pod), "job"
-	if owner.APIVersion == batch.GroupVersion.String() {
-		kind = "vcjob"
-	}
+	owner := run.OwnerOf(pod)
+	kind := cmp.Or(owner.Kind, run.KindJob) // earlier releases also stored the pods of a Job of any other API group
 	var uid types.UID
 	if version == schemaVersion {
 		// The run decides. An active run is not stored yet.

@@ -20,7 +20,7 @@ import (
 type success struct {
 	kind, name string
 	start, end time.Time
-	run        *run // nil if it is known only from a CronJob's history
+	run        *runRef // nil if it is known only from a CronJob's history
 }
 
 func (s success) entry() entry {
@@ -134,7 +134,7 @@ func (n *Notifier) report(targets []string, of subject, e entry, now time.Time) 
 
 // about adds the run and its command to e.
 func (w *workload) about(e entry) entry {
-	if e.Run = (&run{w.cliKind, w.Name, w.UID}); e.Command == "" {
+	if e.Run = (&runRef{w.cliKind, w.Name, w.UID}); e.Command == "" {
 		e.Command = commandLine(w.command, w.args)
 	}
 	return e
@@ -199,7 +199,7 @@ func (n *Notifier) reportFailure(ctx context.Context, w *workload, now time.Time
 }
 
 func (n *Notifier) reportSuccess(w *workload, now time.Time) {
-	s := success{w.Kind, w.Name, w.CreationTimestamp.Time, w.finished, &run{w.cliKind, w.Name, w.UID}}
+	s := success{w.Kind, w.Name, w.CreationTimestamp.Time, w.finished, &runRef{w.cliKind, w.Name, w.UID}}
 	n.rememberSuccess(w.subject, s)
 	ended := n.state.close(w.subject, now, func(c condition) bool {
 		return c.Run == w.UID || c.Run == "" && c.Event != DiscardedWrites && c.Since <= w.finished.Unix()

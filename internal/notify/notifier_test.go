@@ -186,7 +186,8 @@ func TestVolcanoFailures(t *testing.T) {
 		"out of retries":      {job(batch.Failed, "MaxRetry"), true},
 		"aborted by a policy": {job(batch.Aborted, "PodFailed"), true},
 		"suspended by a user": {job(batch.Aborted, "CommandIssued"), false},
-		"a failed flow":       {&flow.JobFlow{Status: flow.JobFlowStatus{State: flow.State{Phase: flow.Failed}}}, true},
+		"suspended under Volcano's controller, which records no reason": {job(batch.Aborted, ""), false},
+		"a failed flow": {&flow.JobFlow{Status: flow.JobFlowStatus{State: flow.State{Phase: flow.Failed}}}, true},
 	} {
 		if w, _ := summarize(tc.object); w.(*workload).failed != tc.want {
 			t.Errorf("%s: failed is %t", name, !tc.want)

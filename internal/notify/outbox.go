@@ -49,22 +49,22 @@ type rejection struct {
 
 // entry is Count events of one kind, with the details of the latest.
 type entry struct {
-	Event    Event  `json:"event"`
-	Count    int    `json:"count"`
-	Sequence int64  `json:"sequence,omitempty"`
-	Text     string `json:"text"`
-	Category string `json:"category,omitempty"` // of the diagnosis
-	Command  string `json:"command,omitempty"`
-	Log      string `json:"log,omitempty"`
-	Run      *run   `json:"run,omitempty"`
+	Event    Event   `json:"event"`
+	Count    int     `json:"count"`
+	Sequence int64   `json:"sequence,omitempty"`
+	Text     string  `json:"text"`
+	Category string  `json:"category,omitempty"` // of the diagnosis
+	Command  string  `json:"command,omitempty"`
+	Log      string  `json:"log,omitempty"`
+	Run      *runRef `json:"run,omitempty"`
 
 	// An entry is stored as soon as its event is seen, which keeps events in order. It is held back until its details are in.
 	awaiting   detail
 	awaitUntil time.Time
 }
 
-// run identifies a run in the dashboard.
-type run struct {
+// runRef identifies a run in the dashboard.
+type runRef struct {
 	Kind string    `json:"kind"`
 	Name string    `json:"name"`
 	UID  types.UID `json:"uid"`

@@ -48,7 +48,7 @@ func (c Config) origin(s *Settings) origin {
 }
 
 // link returns the dashboard's page of a run, or else of the subject.
-func (o origin) link(of subject, r *run) string {
+func (o origin) link(of subject, r *runRef) string {
 	if o.externalURL == "" {
 		return ""
 	}

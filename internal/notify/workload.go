@@ -4,8 +4,6 @@ package notify
 
 import (
 	"cmp"
-	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -13,16 +11,16 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/utils/ptr"
 
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/apis/volcano/flow"
 	"github.com/drover-dev/drover/internal/core/cronjob/record"
 	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/core/diagnosis"
-	"github.com/drover-dev/drover/internal/core/job"
 	"github.com/drover-dev/drover/internal/core/pipeline"
+	"github.com/drover-dev/drover/internal/core/run"
 )
 
 // Annotations of workloads. A CronJob's apply to its Jobs.
@@ -50,7 +48,7 @@ func (s subject) String() string {
 	return s.Kind + " " + s.Namespace + "/" + s.Name
 }
 
-func (s subject) isCronJob() bool { return strings.HasPrefix(s.Kind, "cron") }
+func (s subject) isCronJob() bool { return run.Ref{Kind: s.Kind}.IsCronJob() }
 
 // workload is the cached summary of a run or a CronJob.
 type workload struct {
@@ -87,15 +85,21 @@ func (w *workload) reference() *corev1.ObjectReference {
 func summarize(o any) (any, error) {
 	switch o := o.(type) {
 	case *batchv1.Job:
-		return summarizeJob(o).withCommand(&o.Spec.Template.Spec).keep(o), nil
+		w := newWorkload(o, batchv1.SchemeGroupVersion.WithKind("Job"))
+		if !w.isUnrelated() {
+			w.podSelector = metav1.FormatLabelSelector(o.Spec.Selector)
+		}
+		return w.withCommand(&o.Spec.Template.Spec).keep(o), nil
 	case *batch.Job:
 		return summarizeVolcanoJob(o).withCommand(firstTask(&o.Spec)).keep(o), nil
 	case *flow.JobFlow:
-		return summarizeFlow(o).keep(o), nil
+		return newWorkload(o, flow.GroupVersion.WithKind("JobFlow")).keep(o), nil
 	case *batchv1.CronJob:
-		return summarizeCronJob(o, "cronjob", "batch/v1", o.Spec.JobTemplate.Annotations).withCommand(&o.Spec.JobTemplate.Spec.Template.Spec), nil
+		w := summarizeCronJob(o, batchv1.SchemeGroupVersion, o.Spec.JobTemplate.Annotations)
+		return w.withCommand(&o.Spec.JobTemplate.Spec.Template.Spec), nil
 	case *batch.CronJob:
-		return summarizeCronJob(o, "cronvcjob", batch.GroupVersion.String(), o.Spec.JobTemplate.Annotations).withCommand(firstTask(&o.Spec.JobTemplate.Spec)), nil
+		w := summarizeCronJob(o, batch.GroupVersion, o.Spec.JobTemplate.Annotations)
+		return w.withCommand(firstTask(&o.Spec.JobTemplate.Spec)), nil
 	}
 	return o, nil
 }
@@ -128,21 +132,34 @@ func firstTask(spec *batch.JobSpec) *corev1.PodSpec {
 	return &spec.Tasks[0].Template.Spec
 }
 
-func newWorkload(o metav1.Object, cliKind, apiVersion, kind string) *workload {
+func newWorkload(o metav1.Object, kind schema.GroupVersionKind) *workload {
+	s := run.Of(o)
 	w := &workload{
-		TypeMeta: metav1.TypeMeta{APIVersion: apiVersion, Kind: kind},
 		ObjectMeta: metav1.ObjectMeta{
-			Namespace: o.GetNamespace(), Name: o.GetName(), UID: o.GetUID(), ResourceVersion: o.GetResourceVersion(), CreationTimestamp: o.GetCreationTimestamp(),
+			Namespace: s.Namespace, Name: s.Name, UID: s.UID,
+			ResourceVersion: o.GetResourceVersion(), CreationTimestamp: o.GetCreationTimestamp(),
 		},
-		subject: subject{cliKind, o.GetNamespace(), o.GetName()}, cliKind: cliKind,
-		privateLogs: hasPrivateLogs(o),
-		retryOf:     limited(cmp.Or(o.GetAnnotations()[job.RetryOfAnnotation], o.GetAnnotations()[job.RerunOfAnnotation])),
-		targets:     limited(o.GetAnnotations()[TargetsKey]), after: limited(o.GetAnnotations()[AfterKey]),
+		subject:     subject{s.Kind, s.Namespace, s.Name},
+		targets:     limited(o.GetAnnotations()[TargetsKey]),
+		after:       limited(o.GetAnnotations()[AfterKey]),
+		cliKind:     s.Kind,
+		retryOf:     limited(cmp.Or(s.RetryOf, s.RerunOf)),
+		failed:      s.State.IsFailure(),
+		succeeded:   s.State == run.Succeeded,
+		running:     s.IsJob() && s.Ready > 0,
+		privateLogs: !run.RetainsLogs(o),
 	}
-	if ref := metav1.GetControllerOfNoCopy(o); ref != nil && kind == "Job" && ref.Kind == "CronJob" && ref.APIVersion == apiVersion {
-		w.cronJob, w.subject.Kind, w.subject.Name = ref.UID, "cron"+cliKind, ref.Name
-	} else if of, _, ok := pipeline.RunOf(o); ok && kind == "Job" {
-		w.subject.Kind, w.subject.Name = "cron"+cliKind, of.Name
+	w.SetGroupVersionKind(kind)
+	if s.CronJob.Name != "" {
+		w.subject.Kind, w.subject.Name = s.CronJob.Kind, s.CronJob.Name
+		w.cronJob = s.Owner.UID
+	}
+	if s.State != run.Suspended { // its start time stays until its controller has seen the suspension
+		w.started = s.Started
+	}
+	w.finished = s.Ended
+	if s.State.IsFinal() && s.Ended.IsZero() { // a JobFlow that fails before it has a Job
+		w.finished = s.Created
 	}
 	return w
 }
@@ -153,70 +170,20 @@ func limited(value string) string {
 	return strings.Clone(value[:min(len(value), maxBytes)])
 }
 
-func summarizeJob(j *batchv1.Job) *workload {
-	w := newWorkload(j, "job", "batch/v1", "Job")
-	w.running = ptr.Deref(j.Status.Ready, 0) > 0
-	if j.Status.StartTime != nil && !ptr.Deref(j.Spec.Suspend, false) {
-		w.started = j.Status.StartTime.Time
-	}
-	if c := job.Finished(j); c != nil {
-		w.finished, w.failed, w.succeeded = c.LastTransitionTime.Time, c.Type == batchv1.JobFailed, c.Type == batchv1.JobComplete
-	}
-	if !w.isUnrelated() {
-		w.podSelector = metav1.FormatLabelSelector(j.Spec.Selector)
-	}
-	return w
-}
-
 func summarizeVolcanoJob(j *batch.Job) *workload {
-	w, state := newWorkload(j, "vcjob", batch.GroupVersion.String(), "Job"), &j.Status.State
-	w.podSelector, w.running = batch.JobNameKey+"="+j.Name, j.Status.Running > 0
-	switch state.Phase {
-	case batch.Completed:
-		w.finished, w.succeeded = state.LastTransitionTime.Time, true
-	case batch.Failed, batch.Terminated, batch.Aborted:
-		// A policy that stops the Job is a failure. A user's Command is not.
-		w.finished, w.failed = state.LastTransitionTime.Time, state.Phase == batch.Failed || state.Reason != string(batch.CommandIssuedEvent)
-	default:
-		w.started = j.CreationTimestamp.Time
-	}
+	w := newWorkload(j, batch.GroupVersion.WithKind("Job"))
+	w.podSelector = batch.JobNameKey + "=" + j.Name
 	return w
 }
 
-func summarizeFlow(f *flow.JobFlow) *workload {
-	w := newWorkload(f, "jobflow", flow.GroupVersion.String(), "JobFlow")
-	w.started, w.failed, w.succeeded = f.CreationTimestamp.Time, f.Status.State.Phase == flow.Failed, f.Status.State.Phase == flow.Succeed
-	if !w.failed && !w.succeeded {
-		return w
-	}
-	stopped := slices.Concat(f.Status.FailedJobs, f.Status.TerminatedJobs)
-	// A JobFlow records no finish time. It fails with its first failed Job, and succeeds with its last Job.
-	for _, s := range f.Status.JobStatusList {
-		end := s.EndTimestamp.Time
-		if w.succeeded && end.After(w.finished) || slices.Contains(stopped, s.Name) && (w.finished.IsZero() || end.Before(w.finished)) {
-			w.finished = end
-		}
-	}
-	if w.finished.IsZero() {
-		w.finished = w.started
-	}
-	return w
-}
-
-func summarizeCronJob(c metav1.Object, cliKind, apiVersion string, template map[string]string) *workload {
-	w := newWorkload(c, cliKind, apiVersion, "CronJob")
+func summarizeCronJob(c metav1.Object, version schema.GroupVersion, template map[string]string) *workload {
+	w := newWorkload(c, version.WithKind("CronJob"))
 	if w.targets = strings.Trim(w.targets+","+limited(template[TargetsKey]), ","); w.targets != "" {
 		w.needs, _ = pipeline.CronJobAfter(c.GetAnnotations()) // its controller reports an invalid value
 		w.cron = &spec.CronJob{
-			Name: w.Name, UID: w.UID, Volcano: apiVersion != "batch/v1",
+			Name: w.Name, UID: w.UID, Volcano: w.cliKind == run.KindVolcanoCronJob,
 			Annotations: map[string]string{spec.LedgerAnnotation: c.GetAnnotations()[spec.LedgerAnnotation]},
 		}
 	}
 	return w
-}
-
-// hasPrivateLogs accepts every spelling of false that admission does, such as "False" and "0".
-func hasPrivateLogs(o metav1.Object) bool {
-	retain, err := strconv.ParseBool(o.GetAnnotations()[job.RetainFailedLogsAnnotation])
-	return err == nil && !retain
 }

@@ -265,7 +265,7 @@ func (s *Source) explainCron(ctx context.Context, r *explain.Report, w *Workload
 // Status returns the status of w as lists show it.
 func (w *Workload) Status() string {
 	summary := workload.Lookup(w.Kind).Summarize(w.Object)
-	if w.Archived && !summary.Outcome.Ended() {
+	if w.Archived && !summary.State.IsFinal() {
 		return "Deleted"
 	}
 	return summary.StatusWith(w.Diagnosis)

@@ -7,75 +7,58 @@ import (
 	"slices"
 	"time"
 
-	batchv1 "k8s.io/api/batch/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/archive"
 	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/core/diagnosis"
-	"github.com/drover-dev/drover/internal/core/job"
-	"github.com/drover-dev/drover/internal/core/vcjob"
+	"github.com/drover-dev/drover/internal/core/run"
 	"github.com/drover-dev/drover/internal/query/workload"
 )
 
 // liveRun summarizes an object.
 func liveRun(kind *workload.Kind, o workload.Object) Run {
-	summary := kind.Summarize(o)
-	if j, ok := o.(*batch.Job); ok && vcjob.IsAbortedByPolicy(j) {
-		summary.Outcome, summary.Message = workload.Failed, j.Status.State.Message
-	}
+	s := kind.Summarize(o)
 	r := Run{
-		Ref:   Ref{Kind: kind.Name, Namespace: o.GetNamespace(), Name: o.GetName(), UID: string(o.GetUID())},
-		State: stateOf(summary), Progress: summary.Done, Start: cmp.Or(summary.Started, o.GetCreationTimestamp().Time), Owner: ownerOf(o),
-		RetryOf: o.GetAnnotations()[job.RetryOfAnnotation], RerunOf: o.GetAnnotations()[job.RerunOfAnnotation],
-		Scheduled: scheduledTime(o), Backfill: o.GetLabels()[spec.BackfillAnnotation] != "",
+		Ref:   Ref{Kind: kind.Name, Namespace: s.Namespace, Name: s.Name, UID: string(s.UID)},
+		State: stateOf(s.State), Progress: s.Done, Start: cmp.Or(s.Started, s.Created), Owner: ownerOf(o),
+		RetryOf: s.RetryOf, RerunOf: s.RerunOf, Scheduled: s.Scheduled, Backfill: s.Backfill,
 	}
-	if r.State != Succeeded && r.State != Running {
-		r.Cause = summary.Message
+	if r.State != Succeeded && r.State != Running && r.State != Suspended {
+		r.Cause = s.Message
 	}
-	if summary.Outcome.Ended() {
-		r.End, r.NeverStarted = cmp.Or(summary.Ended, r.Start), summary.IsUnstarted()
+	if s.State.IsFinal() || s.State.IsFailure() {
+		r.End, r.NeverStarted = cmp.Or(s.Ended, r.Start), s.IsUnstarted()
 	}
 	return r
 }
 
-func scheduledTime(o metav1.Object) time.Time {
-	annotations := o.GetAnnotations()
-	t, _ := time.Parse(time.RFC3339, cmp.Or(annotations[batchv1.CronJobScheduledTimestampAnnotation], annotations[batch.ScheduledKey]))
-	return t
-}
-
-func stateOf(s workload.Summary) State {
-	switch {
-	case s.Cancelled:
-		return Canceled
-	case s.Outcome == workload.Succeeded:
+func stateOf(s run.State) State {
+	switch s {
+	case run.Succeeded:
 		return Succeeded
-	case s.Outcome == workload.Failed:
+	case run.Failed, run.AbortedByPolicy:
 		return Failed
-	case s.Outcome == workload.Stopped:
+	case run.Canceled:
+		return Canceled
+	case run.Suspended, run.Aborted:
 		return Suspended
-	case s.Status == "Scheduled":
+	case run.Scheduled:
 		return Upcoming
-	case slices.Contains([]string{"Pending", "Starting", "Waiting", "Idle"}, s.Status):
+	case run.Pending, run.Held, run.Starting, run.Waiting, run.Idle:
 		return Pending
+	default:
+		return Running
 	}
-	return Running
 }
 
 // ownerOf returns the workload that controls o, or nil.
 func ownerOf(o metav1.Object) *Ref {
-	owner := metav1.GetControllerOfNoCopy(o)
-	if owner == nil {
+	owner := run.OwnerOf(o)
+	if owner.Kind == "" {
 		return nil
 	}
-	for _, kind := range workload.Kinds() {
-		if version, name := kind.GroupVersionKind.ToAPIVersionAndKind(); owner.APIVersion == version && owner.Kind == name {
-			return &Ref{Kind: kind.Name, Namespace: o.GetNamespace(), Name: owner.Name}
-		}
-	}
-	return nil
+	return &Ref{Kind: owner.Kind, Namespace: o.GetNamespace(), Name: owner.Name}
 }
 
 func archivedRun(a *archive.Run) Run {
@@ -135,7 +118,7 @@ func (r *Run) due() time.Time {
 
 func (r Ref) withoutUID() Ref { return Ref{Kind: r.Kind, Namespace: r.Namespace, Name: r.Name} }
 
-func (r Ref) isCron() bool { return r.Kind == "cronjob" || r.Kind == "cronvcjob" }
+func (r Ref) isCron() bool { return run.Ref{Kind: r.Kind}.IsCronJob() }
 
 func compareRefs(a, b Ref) int {
 	return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Kind, b.Kind))

@@ -17,6 +17,7 @@ import (
 	"github.com/drover-dev/drover/internal/core/diagnosis"
 	"github.com/drover-dev/drover/internal/core/pipeline"
 	"github.com/drover-dev/drover/internal/core/pipeline/start"
+	"github.com/drover-dev/drover/internal/core/run"
 	"github.com/drover-dev/drover/internal/query/explain"
 	"github.com/drover-dev/drover/internal/query/workload"
 )
@@ -32,7 +33,7 @@ func (s *Source) upstreamCauses(ctx context.Context, w *Workload) (steps []strin
 	}
 	jobs := s.startJobs(ctx, w.Namespace)
 	own := start.Of(w.Object)
-	if steps = start.Causes(own, jobs.all); len(steps) > 0 && own.WaitReason != start.ReasonWaitingForGroup {
+	if steps = start.Causes(own, jobs.all); len(steps) > 0 && own.WaitReason != run.ReasonWaitingForGroup {
 		steps = steps[1:] // the diagnosis has the Job's own wait
 	}
 	if ref, ok := jobs.firstCause(own); ok {

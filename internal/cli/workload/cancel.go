@@ -63,7 +63,7 @@ func (o *cancelOptions) run(ctx context.Context) error {
 		}
 		object, err := ref.Kind.Open(client, namespace).Get(ctx, ref.Name, metav1.GetOptions{})
 		if err == nil {
-			if s := ref.Kind.Summarize(object); s.Outcome.Ended() {
+			if s := ref.Kind.Summarize(object); s.State.IsFinal() {
 				return ref.String() + " has already finished (" + s.Status + ")", nil
 			}
 			err = ref.Kind.Command(ctx, client, object, string(batch.TerminateJobAction))

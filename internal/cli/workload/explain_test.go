@@ -17,7 +17,7 @@ import (
 	"github.com/drover-dev/drover/internal/core/cronjob/record"
 	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/core/pipeline"
-	"github.com/drover-dev/drover/internal/core/pipeline/start"
+	"github.com/drover-dev/drover/internal/core/run"
 )
 
 func TestExplain(t *testing.T) {
@@ -25,7 +25,7 @@ func TestExplain(t *testing.T) {
 		return func(j *batchv1.Job) {
 			j.Annotations = map[string]string{pipeline.AfterAnnotation: upstream}
 			j.Status.Conditions = []batchv1.JobCondition{{
-				Type: start.Condition, Status: corev1.ConditionFalse, Reason: start.ReasonWaitingForDependency, Message: "waiting for " + upstream,
+				Type: run.AdmittedCondition, Status: corev1.ConditionFalse, Reason: run.ReasonWaitingForDependency, Message: "waiting for " + upstream,
 			}}
 		}
 	}

@@ -153,12 +153,12 @@ func (f *follower) awaitEnd(ctx context.Context, object runtime.Object) (waitRes
 		if e.Type == cmdutil.Present {
 			v.Object, v.Summary = e.Object, f.Ref.Kind.Summarize(e.Object)
 			f.progress.Observe(f.Ref, v.Summary, e.Object)
-			if v.Summary.Outcome == workload.Stopped && !suspended {
+			if v.Summary.State.IsPaused() && !suspended {
 				f.Factory.Printf("%s is suspended. Try: %s\n", f.Ref, f.Factory.Line("resume %s", f.Ref.Arg()))
 			}
-			suspended = v.Summary.Outcome == workload.Stopped
+			suspended = v.Summary.State.IsPaused()
 		}
-		return v.Summary.Outcome.Ended()
+		return v.Summary.State.IsFinal()
 	})
 	return v, err
 }

@@ -196,14 +196,14 @@ func (o *logsOptions) explainNoLogs(object runtime.Object, pods []*corev1.Pod) e
 	switch d := diagnosis.Diagnose(diagnosis.Observed{Workload: object}); {
 	case isFailedByUpstream(d):
 		return &cmdutil.Error{Err: errors.New("it failed before it created a pod: " + d.Summary), Try: []string{o.Factory.Line("explain %s", o.Ref.Arg())}}
-	case o.Failed && len(pods) == 0 && o.Ref.Kind.Summarize(object).Outcome == workload.Failed:
+	case o.Failed && len(pods) == 0 && o.Ref.Kind.Summarize(object).State.IsFinalFailure():
 		return errors.New("its pods and their logs were deleted")
 	case o.Failed:
 		o.Factory.Printf("None of its pods has failed.\n")
 		return nil
 	case len(pods) == 0:
 		problem := &cmdutil.Error{Err: errors.New("it has no pods"), Try: []string{o.Factory.Line("explain %s   # shows why", o.Ref.Arg())}}
-		if o.Ref.Kind.Summarize(object).Outcome.Ended() {
+		if o.Ref.Kind.Summarize(object).State.IsFinal() {
 			problem.Err = errors.New("it has finished and its pods were deleted")
 		} else {
 			problem.Try = append(problem.Try, o.Factory.Line("logs -f %s   # waits for them", o.Ref.Arg()))
@@ -214,7 +214,7 @@ func (o *logsOptions) explainNoLogs(object runtime.Object, pods []*corev1.Pod) e
 	case o.Container != "" && !hasContainer(chosen[0], o.Container):
 		return fmt.Errorf("its pods have no container %q", o.Container)
 	}
-	if o.Ref.Kind.Summarize(object).Outcome.Ended() {
+	if o.Ref.Kind.Summarize(object).State.IsFinal() {
 		return errors.New("it finished before any container started")
 	}
 	problem := &cmdutil.Error{Err: errors.New("no container has started yet"), Try: []string{

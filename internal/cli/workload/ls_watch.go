@@ -187,7 +187,7 @@ func (s *screen) printLocked(r lsRow, status string) error {
 		about += fmt.Sprint(sum.Active)
 	}
 	uid := string(r.meta().GetUID())
-	if delete(s.unfinished, uid); status == "" && sum.Outcome == workload.Unfinished && !r.kind.Endless {
+	if delete(s.unfinished, uid); status == "" && sum.State.IsActive() && !r.kind.Endless {
 		s.unfinished[uid] = r
 	}
 	if s.shown[uid] == about {

@@ -199,7 +199,7 @@ const scopeAll = "everything"
 
 // repeat creates the new workload. scope describes which part of old it runs.
 func (o *retryOptions) repeat(ctx context.Context, client kubernetes.Interface, old runtime.Object) (created workload.Object, scope string, err error) {
-	if o.Failed && !o.Ref.Kind.Summarize(old).Outcome.Ended() {
+	if o.Failed && !o.Ref.Kind.Summarize(old).State.IsFinal() {
 		return nil, "", job.ErrNotFinished
 	}
 	if o.Failed && o.Name == "" {

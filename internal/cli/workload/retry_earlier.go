@@ -49,7 +49,7 @@ func (o *retryOptions) rejectSecondRetry(ctx context.Context, client kubernetes.
 	}
 	ref, summary := workload.Ref{Kind: o.Ref.Kind, Name: latest.GetName()}, o.Ref.Kind.Summarize(latest)
 	advice := o.Factory.Line("wait %s", ref.Arg())
-	if summary.Outcome == workload.Failed {
+	if summary.State.IsFinalFailure() {
 		advice = o.Factory.Line("retry %s --failed", ref.Arg())
 	}
 	return &cmdutil.Error{

@@ -18,8 +18,8 @@ import (
 	"github.com/drover-dev/drover/internal/cli/cmdutil"
 	"github.com/drover-dev/drover/internal/core/job"
 	"github.com/drover-dev/drover/internal/core/jobflow"
-	"github.com/drover-dev/drover/internal/core/pipeline"
 	"github.com/drover-dev/drover/internal/core/pipeline/start"
+	"github.com/drover-dev/drover/internal/core/run"
 	"github.com/drover-dev/drover/internal/core/vcjob"
 	"github.com/drover-dev/drover/internal/query/workload"
 )
@@ -83,7 +83,7 @@ func (o *retryOptions) copyMeta(old metav1.Object) metav1.ObjectMeta {
 		delete(m.Annotations, key)
 	}
 	start.ForRepeat(old, m.Annotations)
-	pipeline.KeepRun(old, &m)
+	run.KeepScheduledTime(old, &m)
 	link := job.RerunOfAnnotation
 	if o.Failed {
 		link = job.RetryOfAnnotation

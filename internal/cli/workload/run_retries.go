@@ -21,6 +21,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 
 	"github.com/drover-dev/drover/internal/cli/cmdutil"
+	"github.com/drover-dev/drover/internal/core/run"
 	"github.com/drover-dev/drover/internal/query/workload"
 )
 
@@ -41,7 +42,10 @@ type retryAdvisor struct {
 func (r *retryAdvisor) observe(ctx context.Context) func(runtime.Object) {
 	return func(object runtime.Object) {
 		job, ok := object.(*batchv1.Job)
-		if !ok || r.o.BackoffLimit != nil || job.Spec.BackoffLimitPerIndex != nil || job.Spec.BackoffLimit == nil || workload.SummarizeJob(job).Status != workload.Retrying {
+		if !ok || r.o.BackoffLimit != nil || job.Spec.BackoffLimitPerIndex != nil || job.Spec.BackoffLimit == nil {
+			return
+		}
+		if s := run.Of(job); s.State != run.Retrying || s.Deleting {
 			return
 		}
 		r.once.Do(func() {

@@ -112,13 +112,13 @@ func (o *suspendOptions) change(ctx context.Context, kube kubernetes.Interface, 
 	}
 	s := ref.Kind.Summarize(before)
 	switch j, isVCJob := before.(*batch.Job); {
-	case s.Outcome.Ended():
+	case s.State.IsFinal():
 		return "", fmt.Errorf("it has already finished (%s)%w", s.Status, errNotSuspendable)
 	case isVCJob:
 		return o.changeVCJob(ctx, kube, client, ref, j)
-	case s.Outcome == workload.Stopped && o.suspend:
+	case s.State.IsPaused() && o.suspend:
 		return "already suspended", nil
-	case s.Outcome != workload.Stopped && !o.suspend:
+	case !s.State.IsPaused() && !o.suspend:
 		return "not suspended", nil
 	}
 	_, err = client.Patch(ctx, ref.Name, types.MergePatchType, o.patch(ref.Kind, before), metav1.PatchOptions{FieldManager: cmdutil.FieldManager})

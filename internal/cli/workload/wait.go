@@ -176,7 +176,7 @@ func await(ctx context.Context, f *cmdutil.Factory, client workload.Client, ref 
 			v.Object, v.Summary = e.Object, ref.Kind.Summarize(e.Object)
 			progress.Observe(ref, v.Summary, e.Object)
 		}
-		return v.Summary.Outcome != workload.Unfinished
+		return !v.Summary.State.IsActive()
 	})
 	return v, cmp.Or(err, missing)
 }

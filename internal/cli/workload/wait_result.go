@@ -14,6 +14,7 @@ import (
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/cli/cmdutil"
 	"github.com/drover-dev/drover/internal/core/diagnosis"
+	"github.com/drover-dev/drover/internal/core/run"
 	"github.com/drover-dev/drover/internal/query"
 	"github.com/drover-dev/drover/internal/query/workload"
 )
@@ -31,9 +32,9 @@ func (v waitResult) Code() cmdutil.ExitCode {
 	switch {
 	case v.Deleted:
 		return cmdutil.ExitDeleted
-	case v.Summary.Outcome == workload.Failed && !v.Summary.Cancelled:
+	case v.Summary.State == run.Failed:
 		return cmdutil.ExitFailed
-	case v.Summary.Cancelled, v.Summary.Outcome == workload.Stopped:
+	case v.Summary.State == run.Canceled, v.Summary.State.IsPaused():
 		return cmdutil.ExitStopped
 	default:
 		return cmdutil.ExitOK

@@ -22,6 +22,7 @@ import (
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	. "github.com/drover-dev/drover/internal/cli/clitest"
 	"github.com/drover-dev/drover/internal/cli/cmdutil"
+	"github.com/drover-dev/drover/internal/core/run"
 	"github.com/drover-dev/drover/internal/query/workload"
 )
 
@@ -242,7 +243,7 @@ func TestFailureAdviceIncludesTheTargetFlags(t *testing.T) {
 	} {
 		bench := New()
 		bench.Target = &cmdutil.Target{DataDir: "/tmp/my data", Namespace: "batch"}
-		suggestNextStep(bench.Factory, waitResult{Ref: refs(arg)[0], Summary: workload.Summary{Outcome: workload.Failed}})
+		suggestNextStep(bench.Factory, waitResult{Ref: refs(arg)[0], Summary: workload.Summary{Summary: run.Summary{State: run.Failed}}})
 		if got := bench.Err.String(); got != want {
 			t.Errorf("%s: %q, want %q", arg, got, want)
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/core/job"
+	"github.com/drover-dev/drover/internal/core/run"
 )
 
 // Names of indexes over the pods in the cache.
@@ -21,8 +22,8 @@ const (
 // PodIndexers index pods by the Job that controls them or may adopt them.
 var PodIndexers = cache.Indexers{
 	PodsOfJob: func(o any) ([]string, error) {
-		if ref := metav1.GetControllerOfNoCopy(o.(*corev1.Pod)); ref != nil && ref.Kind == "Job" {
-			return []string{string(ref.UID)}, nil
+		if owner := run.OwnerOf(o.(*corev1.Pod)); owner.IsJob() {
+			return []string{string(owner.UID)}, nil
 		}
 		return nil, nil
 	},

@@ -12,6 +12,7 @@ import (
 
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/core/job"
+	"github.com/drover-dev/drover/internal/core/run"
 )
 
 // packedPod is the cached form of a pod that belongs to no Job or PodGroup. Such pods are most of a cluster's, and an empty
@@ -41,7 +42,7 @@ func packPod(p *corev1.Pod) (any, error) {
 	if p.Annotations[batch.GroupNameKey] != "" || job.IsTracked(p) {
 		return p, nil
 	}
-	if owner := metav1.GetControllerOfNoCopy(p); owner != nil && owner.Kind == "Job" {
+	if run.OwnerOf(p).IsJob() {
 		return p, nil
 	}
 	rest := corev1.Pod{ObjectMeta: p.ObjectMeta, Spec: p.Spec, Status: corev1.PodStatus{Phase: p.Status.Phase}} // adoption returns the whole status

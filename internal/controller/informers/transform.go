@@ -15,7 +15,7 @@ import (
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/core/job"
 	"github.com/drover-dev/drover/internal/core/podstate"
-	"github.com/drover-dev/drover/internal/core/vcjob"
+	"github.com/drover-dev/drover/internal/core/run"
 )
 
 // CacheTransformer strips cached objects of the fields that no controller reads. Its methods are cache.TransformFuncs:
@@ -37,7 +37,7 @@ func (s *CacheTransformer) Pod(obj any) (any, error) {
 	}
 	p.TypeMeta = metav1.TypeMeta{}
 	spec := s.keepSchedulingFields(p)
-	if owner := metav1.GetControllerOfNoCopy(p); owner != nil && owner.Kind != "Job" {
+	if owner := run.OwnerOf(p); owner.Exists() && !owner.IsJob() {
 		p.Finalizers = nil
 		if p.Annotations[batch.GroupNameKey] == "" { // subgroups select pods by label
 			p.Labels = nil
@@ -46,7 +46,7 @@ func (s *CacheTransformer) Pod(obj any) (any, error) {
 		p.Spec, p.Status = spec, corev1.PodStatus{Phase: p.Status.Phase, Conditions: s.unscheduledCondition(p.Status.Conditions)}
 		return p, nil
 	}
-	if vcjob.IsOwner(metav1.GetControllerOfNoCopy(p)) {
+	if run.OwnerOf(p).Kind == run.KindVolcanoJob {
 		return s.vcPod(p, spec), nil
 	}
 	p.Annotations = s.jobAnnotations(p.Annotations)

@@ -13,6 +13,7 @@ import (
 	"github.com/drover-dev/drover/internal/controller/reconcile"
 	"github.com/drover-dev/drover/internal/core/job"
 	"github.com/drover-dev/drover/internal/core/podstate"
+	"github.com/drover-dev/drover/internal/core/run"
 )
 
 // The handlers only record pod events in the Job's state and enqueue the Job: after a short delay if only a counter is
@@ -34,7 +35,7 @@ func (c *Controller) jobAdded(j *batchv1.Job) {
 
 // initialPriority puts a CronJob's scheduled start first, and after a restart also Jobs whose deadline is running.
 func initialPriority(j *batchv1.Job) reconcile.Priority {
-	_, scheduled := j.Annotations[batchv1.CronJobScheduledTimestampAnnotation]
+	scheduled := !run.ScheduledTime(j).IsZero()
 	started := j.Status.StartTime != nil
 	if !job.IsSuspended(j) && (scheduled && !started || started && j.Spec.ActiveDeadlineSeconds != nil) {
 		return reconcile.Urgent
@@ -128,7 +129,7 @@ func (c *Controller) podAdded(p *corev1.Pod) {
 		c.ownerlessChanged(p)
 		return
 	}
-	if ref.Kind != "Job" {
+	if run.KindOfReference(ref) != run.KindJob {
 		return
 	}
 	c.noteFor(ref, podChange{pod: p})
@@ -167,7 +168,7 @@ func (c *Controller) podUpdated(before, after *corev1.Pod) {
 		c.ownerlessChanged(after)
 		return
 	}
-	if ref.Kind != "Job" {
+	if run.KindOfReference(ref) != run.KindJob {
 		return
 	}
 	when := promptly
@@ -189,7 +190,7 @@ func (c *Controller) podDeleted(p *corev1.Pod) {
 		}
 		return
 	}
-	if ref.Kind != "Job" {
+	if run.KindOfReference(ref) != run.KindJob {
 		return
 	}
 	c.noteFor(ref, podChange{pod: p, gone: true})

@@ -12,6 +12,7 @@ import (
 
 	"github.com/drover-dev/drover/internal/controller/informers"
 	"github.com/drover-dev/drover/internal/core/job"
+	"github.com/drover-dev/drover/internal/core/run"
 )
 
 // Names of indexes over the Jobs in the cache.
@@ -50,11 +51,11 @@ func (c *Controller) jobByUID(uid types.UID) *batchv1.Job {
 
 // controllingJob returns the cached Job that controls p, or nil.
 func (c *Controller) controllingJob(p *corev1.Pod) *batchv1.Job {
-	ref := metav1.GetControllerOfNoCopy(p)
-	if ref == nil || ref.Kind != "Job" {
+	owner := run.OwnerOf(p)
+	if owner.Kind != run.KindJob {
 		return nil
 	}
-	if j := c.jobByUID(ref.UID); j != nil && j.Namespace == p.Namespace && j.Name == ref.Name {
+	if j := c.jobByUID(owner.UID); j != nil && j.Namespace == p.Namespace && j.Name == owner.Name {
 		return j
 	}
 	return nil

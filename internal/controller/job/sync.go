@@ -20,6 +20,7 @@ import (
 	"github.com/drover-dev/drover/internal/core/job"
 	"github.com/drover-dev/drover/internal/core/pipeline/start"
 	"github.com/drover-dev/drover/internal/core/podstate"
+	"github.com/drover-dev/drover/internal/core/run"
 	"github.com/drover-dev/drover/internal/kubeclient/limiter"
 )
 
@@ -366,7 +367,7 @@ func (s *jobSync) store(ctx context.Context, a job.Accounting) (stored bool, err
 	if a.Final != nil {
 		s.state.setClosing(true)
 	}
-	if _, scheduled := s.job.Annotations[batchv1.CronJobScheduledTimestampAnnotation]; !scheduled && s.job.Status.StartTime == nil {
+	if s.job.Status.StartTime == nil && run.ScheduledTime(s.job).IsZero() {
 		ctx = limiter.Ahead(limiter.WithClass(ctx, limiter.Start)) // the client that has submitted the Job waits to see it start
 	}
 	version, err := s.c.api.StoreStatus(ctx, next, &s.job.Status)

@@ -7,12 +7,11 @@ import (
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes"
 
 	"github.com/drover-dev/drover/internal/controller/reconcile"
 	"github.com/drover-dev/drover/internal/core/job"
-	"github.com/drover-dev/drover/internal/core/pipeline"
+	"github.com/drover-dev/drover/internal/core/run"
 )
 
 func (c *Controller) newTTL(queue reconcile.Queue) *reconcile.TTL[*batchv1.Job] {
@@ -26,11 +25,8 @@ func (c *Controller) newTTL(queue reconcile.Queue) *reconcile.TTL[*batchv1.Job] 
 // recordedByCronJob returns the reconcile.TTL.Recorded function for Jobs of a CronJob.
 func recordedByCronJob(client kubernetes.Interface) func(context.Context, *batchv1.Job) (bool, error) {
 	return func(ctx context.Context, j *batchv1.Job) (bool, error) {
-		ref, _, _ := pipeline.RunOf(j) // a retry or rerun has no owner
-		if owner := metav1.GetControllerOfNoCopy(j); owner != nil && owner.Kind == "CronJob" && owner.APIVersion == "batch/v1" {
-			ref = pipeline.Ref{Kind: pipeline.KindCronJob, Name: owner.Name}
-		}
-		if ref.Kind != pipeline.KindCronJob {
+		ref := run.CronJobOf(j)
+		if ref.Kind != run.KindCronJob {
 			return true, nil
 		}
 		cron, err := client.BatchV1().CronJobs(j.Namespace).Get(ctx, ref.Name, reconcile.FromWatchCache)

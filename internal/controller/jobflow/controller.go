@@ -11,7 +11,6 @@ import (
 	"sync"
 	"time"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/utils/clock"
@@ -21,6 +20,7 @@ import (
 	"github.com/drover-dev/drover/internal/controller/informers"
 	"github.com/drover-dev/drover/internal/controller/reconcile"
 	"github.com/drover-dev/drover/internal/core/jobflow"
+	"github.com/drover-dev/drover/internal/core/run"
 	"github.com/drover-dev/drover/internal/kubeclient/volcano/client"
 )
 
@@ -208,7 +208,7 @@ func (c *Controller) flowsByIndex(index, key string) []*flow.JobFlow {
 
 // flowOf returns the key of the JobFlow that controls j, or "".
 func flowOf(j *batch.Job) string {
-	if ref := metav1.GetControllerOfNoCopy(j); jobflow.IsOwner(ref) {
+	if ref := run.OwnerOf(j); ref.Kind == run.KindJobFlow {
 		return j.Namespace + "/" + ref.Name
 	}
 	return ""

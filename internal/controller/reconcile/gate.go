@@ -19,6 +19,7 @@ import (
 
 	"github.com/drover-dev/drover/internal/core/pipeline"
 	"github.com/drover-dev/drover/internal/core/pipeline/start"
+	"github.com/drover-dev/drover/internal/core/run"
 )
 
 // Gate checks the start conditions of Jobs and Volcano Jobs, which can wait for each other and share concurrency groups. The
@@ -90,7 +91,7 @@ func GateIndexers() cache.Indexers {
 		}),
 		byRetryOf: func(object any) ([]string, error) {
 			o := object.(metav1.Object)
-			if name := o.GetAnnotations()[start.RetryOfAnnotation]; name != "" {
+			if name := o.GetAnnotations()[run.RetryOfAnnotation]; name != "" {
 				return []string{o.GetNamespace() + "/" + name}, nil
 			}
 			return nil, nil
@@ -211,7 +212,7 @@ func (g *Gate) enqueue(namespace string, j *start.Job) {
 func sameForOthers(a, b *start.Job) bool {
 	return a.Result == b.Result && a.Deleting == b.Deleting && a.Suspended == b.Suspended && a.RetryOf == b.RetryOf &&
 		a.Group == b.Group && a.Limit == b.Limit && a.Holds == b.Holds && a.Problem == b.Problem && slices.Equal(a.Unmet(), b.Unmet()) &&
-		(a.WaitReason == start.ReasonDependencyCycle) == (b.WaitReason == start.ReasonDependencyCycle)
+		(a.WaitReason == run.ReasonDependencyCycle) == (b.WaitReason == run.ReasonDependencyCycle)
 }
 
 // AndByDependents extends a TTL.Recorded function, so that an expired Job also waits until its dependents have stored its result.

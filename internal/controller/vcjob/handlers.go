@@ -17,6 +17,7 @@ import (
 	"github.com/drover-dev/drover/internal/controller/reconcile"
 	"github.com/drover-dev/drover/internal/core/podstate"
 	"github.com/drover-dev/drover/internal/core/queue"
+	"github.com/drover-dev/drover/internal/core/run"
 	"github.com/drover-dev/drover/internal/core/vcjob"
 )
 
@@ -50,13 +51,13 @@ func (c *Controller) jobDeleted(j *batch.Job) {
 	c.queue.Add(reconcile.KeyOf(j)) // to delete its remaining Commands
 }
 
-// ownerOf returns the key and UID of the Volcano Job that controls p, or "".
-func ownerOf(p *corev1.Pod) (key string, id types.UID) {
-	ref := metav1.GetControllerOfNoCopy(p)
-	if !vcjob.IsOwner(ref) {
+// ownerOf returns the key and UID of the Volcano Job that controls a pod or PodGroup, or "".
+func ownerOf(o metav1.Object) (key string, id types.UID) {
+	owner := run.OwnerOf(o)
+	if owner.Kind != run.KindVolcanoJob {
 		return "", ""
 	}
-	return p.Namespace + "/" + ref.Name, ref.UID
+	return o.GetNamespace() + "/" + owner.Name, owner.UID
 }
 
 func (c *Controller) podAdded(p *corev1.Pod) {
@@ -121,18 +122,9 @@ func (c *Controller) wake(key string, id types.UID) {
 	c.queue.Add(key)
 }
 
-// groupJob returns the key and UID of the Job of a PodGroup.
-func groupJob(g *scheduling.PodGroup) (key string, id types.UID) {
-	ref := metav1.GetControllerOfNoCopy(g)
-	if !vcjob.IsOwner(ref) {
-		return "", ""
-	}
-	return g.Namespace + "/" + ref.Name, ref.UID
-}
-
 // groupDeleted enqueues the Job of a PodGroup, unless it is finished and cleaned up.
 func (c *Controller) groupDeleted(g *scheduling.PodGroup) {
-	key, id := groupJob(g)
+	key, id := ownerOf(g)
 	if key == "" {
 		return
 	}
@@ -143,7 +135,7 @@ func (c *Controller) groupDeleted(g *scheduling.PodGroup) {
 }
 
 func (c *Controller) groupChanged(g *scheduling.PodGroup) {
-	if key, id := groupJob(g); key != "" {
+	if key, id := ownerOf(g); key != "" {
 		if state := c.states.Get(id); state == nil || !state.group.IsOwnWrite(g) {
 			c.queue.Add(key)
 		}
@@ -151,7 +143,7 @@ func (c *Controller) groupChanged(g *scheduling.PodGroup) {
 }
 
 func (c *Controller) groupUpdated(before, after *scheduling.PodGroup) {
-	key, id := groupJob(after)
+	key, id := ownerOf(after)
 	if key == "" || reconcile.SameVersion(before, after) {
 		return
 	}

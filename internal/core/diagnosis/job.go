@@ -18,8 +18,8 @@ import (
 
 	"github.com/drover-dev/drover/internal/core/indexset"
 	"github.com/drover-dev/drover/internal/core/job"
-	"github.com/drover-dev/drover/internal/core/pipeline/start"
 	"github.com/drover-dev/drover/internal/core/podstate"
+	"github.com/drover-dev/drover/internal/core/run"
 )
 
 const podsUnavailable = "Only the pods have the cause, and they were deleted or cannot be read; a run archive keeps them."
@@ -194,7 +194,7 @@ func unfinishedJob(j *batchv1.Job, e evidence, hasPods bool) *Diagnosis {
 		return nil
 	}
 	for _, c := range j.Status.Conditions {
-		if c.Type == start.Condition && c.Status == corev1.ConditionFalse {
+		if c.Type == run.AdmittedCondition && c.Status == corev1.ConditionFalse {
 			return startCondition(c.Reason, c.Message, c.LastTransitionTime.Time)
 		}
 	}

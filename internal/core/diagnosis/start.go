@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/drover-dev/drover/internal/core/pipeline"
-	"github.com/drover-dev/drover/internal/core/pipeline/start"
+	"github.com/drover-dev/drover/internal/core/run"
 )
 
 // startCondition describes a Job or Volcano Job that waits for, or was failed by, an upstream or a concurrency group. It returns nil
@@ -14,17 +14,17 @@ import (
 func startCondition(reason, message string, since time.Time) *Diagnosis {
 	d := &Diagnosis{State: Stuck, Category: Dependency, Summary: message, Reason: reason, Since: since}
 	switch reason {
-	case start.ReasonWaitingForDependency:
+	case run.ReasonWaitingForDependency:
 		d.State, d.NextStep = Waiting, "It starts when its upstreams have finished."
-	case start.ReasonWaitingForGroup:
+	case run.ReasonWaitingForGroup:
 		d.State, d.Category, d.NextStep = Waiting, Group, "It starts when another Job of the group finishes."
-	case start.ReasonInvalidCondition:
+	case run.ReasonInvalidCondition:
 		d.Category, d.NextStep = Configuration, "Correct the annotation; the Job does not start until then."
-	case start.ReasonDependencyCycle:
+	case run.ReasonDependencyCycle:
 		d.NextStep = "Remove one of these Jobs from " + pipeline.AfterAnnotation + "."
-	case start.ReasonDependencyFailed:
+	case run.ReasonDependencyFailed:
 		d.State, d.NextStep = Failed, "Fix and retry the upstream, then retry this Job."
-	case start.ReasonDependencyTimeout:
+	case run.ReasonDependencyTimeout:
 		d.State, d.NextStep = Failed, "Check the name in "+pipeline.AfterAnnotation+", create the upstream, and rerun this Job."
 	default:
 		return nil

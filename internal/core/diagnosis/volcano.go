@@ -16,6 +16,7 @@ import (
 	"github.com/drover-dev/drover/internal/apis/volcano/flow"
 	"github.com/drover-dev/drover/internal/core/gang"
 	"github.com/drover-dev/drover/internal/core/podstate"
+	"github.com/drover-dev/drover/internal/core/run"
 	"github.com/drover-dev/drover/internal/core/vcjob"
 )
 
@@ -47,19 +48,10 @@ func isSuspectVolcanoJob(j *batch.Job) bool {
 	return hasVolcanoJobFailed(j) || isVolcanoJobActive(j) && (s.State.Phase != batch.Running || s.Pending+s.Failed+s.RetryCount > 0 || restarts)
 }
 
-// hasVolcanoJobFailed counts a Job that a policy stopped, but not one that a user's Command did. Volcano's controller records no
-// reason; there, a Terminated Job counts and an Aborted one does not.
+// hasVolcanoJobFailed counts a Job that a policy stopped or is stopping, but not one that a user's Command did.
 func hasVolcanoJobFailed(j *batch.Job) bool {
-	switch state := &j.Status.State; state.Phase {
-	case batch.Failed:
-		return true
-	case batch.Terminating, batch.Terminated:
-		return state.Reason != vcjob.ReasonCommandIssued
-	case batch.Aborting, batch.Aborted:
-		return state.Reason != vcjob.ReasonCommandIssued && state.Reason != ""
-	default:
-		return false
-	}
+	state := run.Of(j).State
+	return state == run.Failing || state.IsFailure()
 }
 
 func isVolcanoJobActive(j *batch.Job) bool {

@@ -7,16 +7,17 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/drover-dev/drover/internal/core/pipeline/start"
+	"github.com/drover-dev/drover/internal/core/run"
 )
 
-// ReasonAdmitted is the reason of start.Condition, and of an event, once a Job's start conditions are met.
+// ReasonAdmitted is the reason of run.AdmittedCondition, and of an event, once a Job's start conditions are met.
 const ReasonAdmitted = "Admitted"
 
 // IsHeld reports whether start conditions keep o.Job from creating pods. That includes an admission that is not stored yet.
 func (o Observed) IsHeld() bool {
-	stored := trueCondition(&o.Job.Status, start.Condition) != nil
+	stored := trueCondition(&o.Job.Status, run.AdmittedCondition) != nil
 	if o.Start == nil {
-		return !stored && hasCondition(&o.Job.Status, start.Condition)
+		return !stored && hasCondition(&o.Job.Status, run.AdmittedCondition)
 	}
 	return !stored || !o.Start.State.Admitted
 }
@@ -47,10 +48,10 @@ func (a *account) admission() {
 		state = state.Released()
 	}
 	a.annotate(start.StateKey, state.String())
-	c := a.condition(start.Condition, corev1.ConditionFalse, d.Reason, d.Message)
+	c := a.condition(run.AdmittedCondition, corev1.ConditionFalse, d.Reason, d.Message)
 	switch {
 	case state.Admitted:
-		c = a.condition(start.Condition, corev1.ConditionTrue, ReasonAdmitted, "the start conditions are met")
+		c = a.condition(run.AdmittedCondition, corev1.ConditionTrue, ReasonAdmitted, "the start conditions are met")
 	case d.Reason == "":
 		c.Reason, c.Message = "JobSuspended", "Job suspended"
 	}
@@ -75,7 +76,7 @@ func (a *account) annotate(key, value string) {
 // heldBecause describes why a held Job creates no pod.
 func heldBecause(j *batchv1.Job) string {
 	for _, c := range j.Status.Conditions {
-		if c.Type == start.Condition && start.IsWait(c.Reason) {
+		if c.Type == run.AdmittedCondition && run.IsWait(c.Reason) {
 			return c.Message
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/drover-dev/drover/internal/core/pipeline"
 	"github.com/drover-dev/drover/internal/core/pipeline/start"
 	"github.com/drover-dev/drover/internal/core/podstate"
+	"github.com/drover-dev/drover/internal/core/run"
 )
 
 // Job annotations that enable features beyond Kubernetes.
@@ -33,22 +34,20 @@ const (
 	// AvoidFailedNodesAnnotation set to "true" makes new pods prefer other nodes than the last three on which pods failed.
 	AvoidFailedNodesAnnotation = "drover.dev/avoid-failed-nodes"
 	// RetainFailedLogsAnnotation sets whether a standalone node keeps the logs of deleted failed pods; default "true".
-	RetainFailedLogsAnnotation = "drover.dev/retain-failed-logs"
+	RetainFailedLogsAnnotation = run.RetainFailedLogsAnnotation
 )
 
 // known lists Drover's annotations for Jobs. Others with its prefix are reported as typos.
 var known = append([]string{
-	BackoffAnnotation, StartTimeoutAnnotation, RetainFailedLogsAnnotation, RetryOfAnnotation, RerunOfAnnotation, respectConcurrency,
+	BackoffAnnotation, StartTimeoutAnnotation, RetainFailedLogsAnnotation, RetryOfAnnotation, RerunOfAnnotation,
+	run.RespectConcurrencyAnnotation,
 	ItemsAnnotation, StartTimeoutFromAnnotation, OOMRetryAnnotation, AvoidFailedNodesAnnotation,
-	RetryStateAnnotation, start.StateKey, pipeline.RunOfAnnotation,
+	RetryStateAnnotation, start.StateKey, run.OfAnnotation,
 	"drover.dev/notify", "drover.dev/notify-after", // validated by the notifier
 }, start.Annotations()...)
 
 // Keys returns the annotations of Jobs.
 func Keys() pipeline.Keys { return pipeline.Keys{Owner: "Jobs", Known: known} }
-
-// respectConcurrency marks a manual run that the CronJob's concurrency policy applies to.
-const respectConcurrency = "drover.dev/respect-concurrency"
 
 // Extras are the settings in a Job's annotations. The zero value changes nothing.
 type Extras struct {

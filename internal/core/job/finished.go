@@ -9,7 +9,8 @@ import (
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/drover-dev/drover/internal/core/run"
 )
 
 // ErrNoFinishTime means that a Job's terminal condition has no lastTransitionTime.
@@ -45,13 +46,8 @@ func IsOrphan(p *corev1.Pod, owner *batchv1.Job, elsewhere bool) bool {
 	if !IsTracked(p) {
 		return false
 	}
-	if ref := metav1.GetControllerOfNoCopy(p); ref != nil && !IsJobReference(ref) {
+	if controller := run.OwnerOf(p); controller.Exists() && controller.Kind != run.KindJob {
 		return false
 	}
 	return !elsewhere && (owner == nil || Finished(owner) != nil)
-}
-
-// IsJobReference reports whether ref refers to a batch/v1 Job.
-func IsJobReference(ref *metav1.OwnerReference) bool {
-	return ref.Kind == "Job" && ref.APIVersion == batchv1.SchemeGroupVersion.String()
 }

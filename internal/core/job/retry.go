@@ -14,14 +14,14 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/drover-dev/drover/internal/core/indexset"
-	"github.com/drover-dev/drover/internal/core/pipeline"
 	"github.com/drover-dev/drover/internal/core/pipeline/start"
+	"github.com/drover-dev/drover/internal/core/run"
 )
 
 // Annotations that link a Job to the one that it repeats.
 const (
-	RetryOfAnnotation = start.RetryOfAnnotation // name of the Job whose failed work it retries
-	RerunOfAnnotation = "drover.dev/rerun-of"   // name of the Job that it reruns
+	RetryOfAnnotation = run.RetryOfAnnotation // name of the Job whose failed work it retries
+	RerunOfAnnotation = run.RerunOfAnnotation // name of the Job that it reruns
 )
 
 // Reasons why there is nothing to retry.
@@ -55,7 +55,7 @@ func Rerun(old *batchv1.Job, name string) *batchv1.Job {
 		delete(j.Annotations, key)
 	}
 	start.ForRepeat(old, j.Annotations)
-	pipeline.KeepRun(old, &j.ObjectMeta)
+	run.KeepScheduledTime(old, &j.ObjectMeta)
 	if HasGeneratedSelector(old) {
 		j.Spec.Selector, j.Spec.ManualSelector = nil, nil
 	}

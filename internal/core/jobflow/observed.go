@@ -108,11 +108,6 @@ func ControllerRef(f *flow.JobFlow) metav1.OwnerReference {
 	return *metav1.NewControllerRef(f, flow.GroupVersion.WithKind("JobFlow"))
 }
 
-// IsOwner reports whether ref, which may be nil, refers to a JobFlow.
-func IsOwner(ref *metav1.OwnerReference) bool {
-	return ref != nil && ref.Kind == "JobFlow" && ref.APIVersion == flow.GroupVersion.String()
-}
-
 // isFailed reports whether p is a final, unsuccessful phase.
 func isFailed(p batch.JobPhase) bool { return p == batch.Failed || p == batch.Terminated }
 

@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"k8s.io/apimachinery/pkg/util/validation"
+
+	"github.com/drover-dev/drover/internal/core/run"
 )
 
 // The annotations of pipelines.
@@ -25,29 +27,23 @@ const (
 	SkipDatesAnnotation = "drover.dev/skip-dates"
 	// RunEnvAnnotation set to "true" gives every run of a CronJob its scheduled time as environment variables.
 	RunEnvAnnotation = "drover.dev/run-env"
-	// RunOfAnnotation names the CronJob whose scheduled time a retry or rerun repeats, as in "cronjob/extract"; see RunOf.
-	RunOfAnnotation = "drover.dev/run-of"
+	// RunOfAnnotation names the CronJob whose scheduled time a retry or rerun repeats.
+	RunOfAnnotation = run.OfAnnotation
 )
 
 // MaxUpstreams limits the entries of AfterAnnotation.
 const MaxUpstreams = 20
 
-// The values of Ref.Kind. They are the type names of the command line.
+// The kinds that can be upstreams.
 const (
-	KindJob            = "job"
-	KindVolcanoJob     = "vcjob"
-	KindCronJob        = "cronjob"
-	KindVolcanoCronJob = "cronvcjob"
+	KindJob            = run.KindJob
+	KindVolcanoJob     = run.KindVolcanoJob
+	KindCronJob        = run.KindCronJob
+	KindVolcanoCronJob = run.KindVolcanoCronJob
 )
 
-// Ref names a workload in the namespace of the object that refers to it.
-type Ref struct {
-	Kind string `json:"kind"`
-	Name string `json:"name"`
-}
-
-// String returns "kind/name".
-func (r Ref) String() string { return r.Kind + "/" + r.Name }
+// Ref names a step of a pipeline, in the namespace of the object that refers to it.
+type Ref = run.Ref
 
 // Condition is what an upstream must reach.
 type Condition string

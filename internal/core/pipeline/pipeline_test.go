@@ -7,9 +7,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	batchv1 "k8s.io/api/batch/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 func TestCronJobAfter(t *testing.T) {
@@ -49,12 +46,12 @@ func TestCycle(t *testing.T) {
 	edges := map[string]string{"a": "xb", "b": "cd", "c": "d", "d": "a", "e": "a", "f": "f", "g": "hi", "h": "i"}
 	upstreams := func(ref Ref) (after []Dependency) {
 		for _, name := range edges[ref.Name] {
-			after = append(after, Dependency{Ref: Ref{"k", string(name)}})
+			after = append(after, Dependency{Ref: Ref{Kind: "k", Name: string(name)}})
 		}
 		return after
 	}
 	for start, want := range map[string]string{"a": "k/a -> k/b -> k/d -> k/a", "f": "k/f -> k/f", "e": "", "g": ""} {
-		if got := FormatPath(Cycle(Ref{"k", start}, upstreams)); got != want {
+		if got := FormatPath(Cycle(Ref{Kind: "k", Name: start}, upstreams)); got != want {
 			t.Errorf("from %s: got %q, want %q", start, got, want)
 		}
 	}
@@ -82,19 +79,5 @@ func TestDates(t *testing.T) {
 		if _, err := ParseDates(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, want %s", text, err, want)
 		}
-	}
-}
-
-func TestRetriesKeepTheScheduledTime(t *testing.T) {
-	owner := []metav1.OwnerReference{{APIVersion: "batch/v1", Kind: "CronJob", Name: "c", Controller: new(true)}}
-	run := &metav1.ObjectMeta{OwnerReferences: owner, Annotations: map[string]string{batchv1.CronJobScheduledTimestampAnnotation: "2027-01-05T02:00:00+01:00"}}
-	var retry, second, ofTrigger metav1.ObjectMeta
-	KeepRun(run, &retry)
-	KeepRun(&retry, &second)
-	if ref, at, ok := RunOf(&second); !ok || ref.String() != "cronjob/c" || !at.Equal(time.Date(2027, 1, 5, 1, 0, 0, 0, time.UTC)) {
-		t.Errorf("the retry of a retry runs %v for %v", ref, at)
-	}
-	if KeepRun(&metav1.ObjectMeta{OwnerReferences: owner}, &ofTrigger); len(ofTrigger.Annotations) > 0 {
-		t.Errorf("the retry of a plain trigger has %v", ofTrigger.Annotations)
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/core/pipeline/start"
+	"github.com/drover-dev/drover/internal/core/run"
 )
 
 // recordStart stores the state of the Job's start conditions. An Aborted Job gives up its slot, and needs a new one once it is resumed.
@@ -25,7 +26,7 @@ func (t *decision) recordStart() {
 func (t *decision) awaitStart() bool {
 	d, state := t.o.Start, &t.status.State
 	if d == nil {
-		held := t.phase() == batch.Pending && start.IsWait(state.Reason)
+		held := t.phase() == batch.Pending && run.IsWait(state.Reason)
 		if held {
 			t.because("%s", state.Message)
 		}
@@ -42,7 +43,7 @@ func (t *decision) awaitStart() bool {
 		t.to(batch.Failed, d.Reason, "%s", d.Message)
 	case d.Failed: // watchers see Pending first
 	case d.State.Admitted:
-		if start.IsWait(state.Reason) {
+		if run.IsWait(state.Reason) {
 			t.event(corev1.EventTypeNormal, "Admitted", "the start conditions are met")
 			t.to(batch.Pending, "", "")
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/drover-dev/drover/internal/core/gang"
 	"github.com/drover-dev/drover/internal/core/pipeline"
 	"github.com/drover-dev/drover/internal/core/pipeline/start"
+	"github.com/drover-dev/drover/internal/core/run"
 )
 
 // Annotations with which a Job opts in to behaviour that Volcano does not have. Their values are "true" and "false".
@@ -21,19 +22,16 @@ const (
 	RespectMinimumKey = "drover.dev/respect-minimum"
 )
 
-// retainLogsKey set to "false" keeps the logs of a Job's pods out of the run archive, as for a batch/v1 Job.
-const retainLogsKey = "drover.dev/retain-failed-logs"
-
 func optInKeys() []string { return []string{RespectMinimumKey, TTLWhenAbortedKey} }
 
 // InheritedKeys returns the annotations that a Job takes from its JobTemplate.
 func InheritedKeys() []string {
-	return slices.Concat(optInKeys(), []string{retainLogsKey, DeadlineKey}, start.Annotations())
+	return slices.Concat(optInKeys(), []string{run.RetainFailedLogsAnnotation, DeadlineKey}, start.Annotations())
 }
 
 // Keys returns the annotations of Volcano Jobs.
 func Keys() pipeline.Keys {
-	return pipeline.Keys{Owner: "Volcano Jobs", Known: append(InheritedKeys(), pipeline.RunOfAnnotation,
+	return pipeline.Keys{Owner: "Volcano Jobs", Known: append(InheritedKeys(), run.OfAnnotation,
 		"drover.dev/retry-of", "drover.dev/rerun-of", "drover.dev/respect-concurrency", // set by commands
 		"drover.dev/notify", "drover.dev/notify-after", // validated by the notifier
 	)}

@@ -154,13 +154,6 @@ func IsActive(phase batch.JobPhase) bool {
 	return phase == batch.Pending || phase == batch.Running || phase == batch.Restarting
 }
 
-// IsAbortedByPolicy reports whether a lifecycle policy, rather than a user's Command, aborted j. That is a failure, although the Job can
-// be resumed. Volcano's controller records no reason, so its Jobs do not count.
-func IsAbortedByPolicy(j *batch.Job) bool {
-	state := j.Status.State
-	return state.Phase == batch.Aborted && state.Reason != "" && state.Reason != ReasonCommandIssued
-}
-
 // IsFinal reports whether a phase is never left.
 func IsFinal(phase batch.JobPhase) bool {
 	return phase == batch.Completed || phase == batch.Terminated || phase == batch.Failed

@@ -26,11 +26,6 @@ func ControllerRef(j *batch.Job) metav1.OwnerReference {
 	return *metav1.NewControllerRef(j, batch.GroupVersion.WithKind("Job"))
 }
 
-// IsOwner reports whether ref refers to a Volcano Job.
-func IsOwner(ref *metav1.OwnerReference) bool {
-	return ref != nil && ref.Kind == "Job" && ref.APIVersion == batch.GroupVersion.String()
-}
-
 // claimName returns the name of the claim that is created for a volume of j. It is deterministic, so the claim is created once.
 //
 // Differs: in Volcano the last twelve characters are random, so a failure to store the name creates a second claim.

@@ -15,6 +15,7 @@ import (
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/core/gang"
 	"github.com/drover-dev/drover/internal/core/pipeline/start"
+	"github.com/drover-dev/drover/internal/core/run"
 	"github.com/drover-dev/drover/internal/core/vcjob/plugin"
 )
 
@@ -101,7 +102,7 @@ func (b *Builder) describe(p *corev1.Pod, task *batch.TaskSpec, c Creation) {
 		take(p.Annotations, b.job.Annotations, key)
 	}
 	take(p.Annotations, b.job.Annotations, batch.RevocableZoneKey)
-	take(p.Annotations, b.job.Annotations, retainLogsKey) // nodes see no Jobs
+	take(p.Annotations, b.job.Annotations, run.RetainFailedLogsAnnotation) // nodes see no Jobs
 	if !take(p.Annotations, b.job.Annotations, batch.MinAvailableKey) {
 		take(p.Annotations, b.job.Annotations, batch.MaxUnavailableKey)
 	}

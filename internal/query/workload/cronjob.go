@@ -22,6 +22,7 @@ import (
 	"github.com/drover-dev/drover/internal/core/cronjob/record"
 	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/core/cronjob/view"
+	"github.com/drover-dev/drover/internal/core/run"
 )
 
 func cronJobKind() *Kind {
@@ -90,21 +91,19 @@ func Observe(ctx context.Context, client kubernetes.Interface, namespace string,
 
 // SummarizeCronJob summarizes a batch/v1 CronJob.
 func SummarizeCronJob(c *batchv1.CronJob) Summary {
-	return summarizeCron(spec.FromBatch(c), c.Spec.JobTemplate.Spec.Template.Spec.Containers)
+	return summarizeCron(run.Of(c), spec.FromBatch(c).Spec.Suspend, c.Spec.JobTemplate.Spec.Template.Spec.Containers)
 }
 
-func summarizeCron(c *spec.CronJob, containers []corev1.Container) Summary {
-	s := Summary{Status: "Scheduled", Active: len(c.Status.Active), Images: images(containers)}
-	if s.Active > 0 {
-		s.Status = "Running"
+// summarizeCron takes the suspension from package cronjob, because spec.suspend of an adopted CronJob is always true.
+func summarizeCron(r run.Summary, suspended bool, containers []corev1.Container) Summary {
+	status := "Scheduled"
+	switch {
+	case suspended:
+		r.State, status = run.Suspended, "Suspended"
+	case r.Active > 0:
+		r.State, status = run.Running, "Running"
 	}
-	if c.Spec.Suspend {
-		s.Status, s.Outcome = "Suspended", Stopped
-	}
-	if c.Deleting {
-		s.Status = "Terminating"
-	}
-	return s
+	return newSummary(r, status, containers)
 }
 
 // CronJobCells returns the Columns of either kind of CronJob. now is in the controllers' time zone. steps is called only if c has

@@ -6,22 +6,17 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
-	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
-	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/kubernetes"
 
-	"github.com/drover-dev/drover/internal/core/pipeline/start"
+	"github.com/drover-dev/drover/internal/core/run"
 )
 
 // Job is the type name of batch/v1 Jobs.
-const Job = "job"
-
-// Retrying is the status of a Job whose next pod is waiting for the failure backoff.
-const Retrying = "Retrying"
+const Job = run.KindJob
 
 func jobKind() *Kind {
 	return &Kind{
@@ -48,119 +43,52 @@ func jobKind() *Kind {
 
 // SummarizeJob returns the Summary of a Job.
 func SummarizeJob(job *batchv1.Job) Summary {
-	s := Summary{
-		Done:    jobDone(job),
-		Retries: jobRetries(job),
-		Active:  int(job.Status.Active),
-		Images:  images(job.Spec.Template.Spec.Containers),
-	}
-	s.Starting = job.Status.Ready != nil && *job.Status.Ready < job.Status.Active
-	if job.Status.StartTime != nil {
-		s.Started = job.Status.StartTime.Time
-	}
-	complete, failed := jobCondition(job, batchv1.JobComplete), jobCondition(job, batchv1.JobFailed)
-	switch {
-	case complete != nil:
-		s.Outcome, s.Ended = Succeeded, complete.LastTransitionTime.Time
-		if job.Status.CompletionTime != nil {
-			s.Ended = job.Status.CompletionTime.Time
-		}
-		s.Status = "Complete"
-		if complete.Reason == batchv1.JobReasonSuccessPolicy {
-			s.Status = withReason("Complete", complete.Reason)
-		}
-	case failed != nil:
-		s.Outcome, s.Ended = Failed, failed.LastTransitionTime.Time
-		s.Status, s.Message = withReason("Failed", failed.Reason), failed.Message
-		if isUpstreamFailure(failed.Reason) { // the API requires a start time of every finished Job
-			s.Started = time.Time{}
-		}
-	default:
-		s.Status, s.Message, s.Outcome = unfinishedJobStatus(job)
-	}
-	if job.DeletionTimestamp != nil {
-		s.Status = "Terminating"
-	}
+	r := run.Of(job)
+	s := newSummary(r, jobStatus(r), job.Spec.Template.Spec.Containers)
+	s.Retries = jobRetries(job, r.State)
+	s.Starting = job.Status.Ready != nil && r.Ready < r.Active
 	return s
 }
 
-// unfinishedJobStatus returns the status of a Job without a terminal condition. FailureTarget and SuccessCriteriaMet take precedence over
-// spec.suspend, because such a Job finishes even if it is suspended.
-func unfinishedJobStatus(job *batchv1.Job) (status, message string, outcome Outcome) {
-	if c := jobCondition(job, batchv1.JobFailureTarget); c != nil {
-		return withReason("Failing", c.Reason), c.Message, Unfinished
-	}
-	switch {
-	case jobCondition(job, batchv1.JobSuccessCriteriaMet) != nil:
-		return "Completing", "", Unfinished
-	case job.Spec.Suspend != nil && *job.Spec.Suspend: // the Suspended condition lags behind the spec
-		return "Suspended", "", Stopped
-	case start.Applies(job) && start.Of(job).WaitReason != "":
-		return "Waiting", start.Of(job).WaitMessage, Unfinished
-	case job.Status.StartTime == nil:
-		return "Pending", "", Unfinished
-	case job.Status.Active > 0:
-		if job.Status.Ready != nil && *job.Status.Ready == 0 {
-			return "Starting", "", Unfinished
+func jobStatus(r run.Summary) string {
+	switch r.State {
+	case run.Succeeded:
+		if r.Reason == batchv1.JobReasonSuccessPolicy {
+			return withReason("Complete", r.Reason)
 		}
-		return "Running", "", Unfinished
-	case job.Spec.Parallelism != nil && *job.Spec.Parallelism == 0:
-		return "Idle", "", Unfinished
-	case job.Status.Failed > 0 || job.Spec.BackoffLimitPerIndex != nil: // with a limit per index, status.failed omits pods that are waiting for their backoff
-		return Retrying, "", Unfinished
-	default: // for a backoff, a quota or terminating pods
-		return "Waiting", "", Unfinished
+		return "Complete"
+	case run.Failed:
+		return withReason("Failed", r.Reason)
+	case run.Failing:
+		return withReason("Failing", r.Reason)
+	case run.Completing:
+		return "Completing"
+	case run.Suspended:
+		return "Suspended"
+	case run.Held, run.Waiting:
+		return "Waiting"
+	case run.Pending:
+		return "Pending"
+	case run.Starting:
+		return "Starting"
+	case run.Idle:
+		return "Idle"
+	case run.Retrying:
+		return statusRetrying
+	default:
+		return "Running"
 	}
-}
-
-func isUpstreamFailure(reason string) bool {
-	return reason == start.ReasonDependencyFailed || reason == start.ReasonDependencyTimeout
-}
-
-func images(containers []corev1.Container) string {
-	names := make([]string, len(containers))
-	for i, c := range containers {
-		names[i] = c.Image
-	}
-	return strings.Join(names, ",")
-}
-
-func withReason(status, reason string) string {
-	if reason == "" {
-		return status
-	}
-	return status + ": " + reason
-}
-
-func jobCondition(job *batchv1.Job, conditionType batchv1.JobConditionType) *batchv1.JobCondition {
-	for i, c := range job.Status.Conditions {
-		if c.Type == conditionType && c.Status == corev1.ConditionTrue {
-			return &job.Status.Conditions[i]
-		}
-	}
-	return nil
-}
-
-// jobDone returns "succeeded/completions". A work queue needs one success, and is shown as kubectl does: "2/1 of 3".
-func jobDone(job *batchv1.Job) string {
-	if job.Spec.Completions != nil {
-		return fmt.Sprintf("%d/%d", job.Status.Succeeded, *job.Spec.Completions)
-	}
-	if p := job.Spec.Parallelism; p != nil && *p > 1 {
-		return fmt.Sprintf("%d/1 of %d", job.Status.Succeeded, *p)
-	}
-	return fmt.Sprintf("%d/1", job.Status.Succeeded)
 }
 
 // jobRetries estimates how many failed pods were replaced. The last failure of each failed index was not, and neither were the pods that
 // were active when the Job failed. Their number is not recorded, so the maximum is assumed.
-func jobRetries(job *batchv1.Job) int {
+func jobRetries(job *batchv1.Job, state run.State) int {
 	failed := int(job.Status.Failed)
 	last := 0
 	if job.Spec.BackoffLimitPerIndex != nil && job.Status.FailedIndexes != nil {
 		last = countIndexes(*job.Status.FailedIndexes)
 	}
-	if last == 0 && (jobCondition(job, batchv1.JobFailed) != nil || jobCondition(job, batchv1.JobFailureTarget) != nil) {
+	if last == 0 && (state == run.Failed || state == run.Failing) {
 		last = 1
 		if p := job.Spec.Parallelism; p != nil {
 			last = int(*p)

@@ -12,8 +12,18 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	. "github.com/drover-dev/drover/internal/cli/clitest"
+	"github.com/drover-dev/drover/internal/core/run"
 	"github.com/drover-dev/drover/internal/query/workload"
 )
+
+// shown is what lists show of a Summary.
+type shown struct {
+	Status, Message, Done string
+	State                 run.State
+	Retries, Active       int
+	Starting              bool
+	Started, Ended        time.Time
+}
 
 func TestSummarizeJob(t *testing.T) {
 	started := Epoch.Add(time.Second)
@@ -22,48 +32,48 @@ func TestSummarizeJob(t *testing.T) {
 	}
 	cases := map[string]struct {
 		job  *batchv1.Job
-		want workload.Summary
+		want shown
 	}{
 		"a Job that no controller has seen is pending": {
 			job:  Job("x"),
-			want: workload.Summary{Status: "Pending", Done: "0/1"},
+			want: shown{Status: "Pending", State: run.Pending, Done: "0/1"},
 		},
 		"a Job with pods is running": {
 			job:  Job("x", Wanting(5, 2), Running(2, 3, 1)),
-			want: workload.Summary{Status: "Running", Done: "3/5", Retries: 1, Active: 2, Started: started},
+			want: shown{Status: "Running", State: run.Running, Done: "3/5", Retries: 1, Active: 2, Started: started},
 		},
 		"a Job between two pods is retrying": {
 			job:  Job("x", Running(0, 0, 2)),
-			want: workload.Summary{Status: "Retrying", Done: "0/1", Retries: 2, Started: started},
+			want: shown{Status: "Retrying", State: run.Retrying, Done: "0/1", Retries: 2, Started: started},
 		},
 		"a complete Job finished at its completion time": {
 			job: Job("x", Wanting(5, 5), Complete(time.Minute)),
-			want: workload.Summary{
-				Status: "Complete", Outcome: workload.Succeeded, Done: "5/5",
+			want: shown{
+				Status: "Complete", State: run.Succeeded, Done: "5/5", Message: "Reached expected number of succeeded pods",
 				Started: started, Ended: Epoch.Add(time.Minute),
 			},
 		},
 		"success by policy shows its reason": {
 			job: Job("x", Wanting(5, 5), Indexed(), Running(0, 2, 0),
 				Condition(batchv1.JobComplete, batchv1.JobReasonSuccessPolicy, "Matched rules at index 0", time.Minute)),
-			want: workload.Summary{
-				Status: "Complete: SuccessPolicy", Outcome: workload.Succeeded, Done: "2/5",
+			want: shown{
+				Status: "Complete: SuccessPolicy", State: run.Succeeded, Done: "2/5", Message: "Matched rules at index 0",
 				Started: started, Ended: Epoch.Add(time.Minute),
 			},
 		},
 		"pods that were active when the Job failed are not retries": {
 			job: Job("x", Wanting(4, 4), Running(0, 0, 4), Condition(batchv1.JobFailed, "DeadlineExceeded", "", time.Minute)),
-			want: workload.Summary{
-				Status: "Failed: DeadlineExceeded", Outcome: workload.Failed, Done: "0/4", Started: started, Ended: Epoch.Add(time.Minute),
+			want: shown{
+				Status: "Failed: DeadlineExceeded", State: run.Failed, Done: "0/4", Started: started, Ended: Epoch.Add(time.Minute),
 			},
 		},
 		"a Job whose pods have not started": {
 			job:  Job("x", Running(1, 0, 0), withStatus(func(s *batchv1.JobStatus) { s.Ready = new(int32(0)) })),
-			want: workload.Summary{Status: "Starting", Starting: true, Done: "0/1", Active: 1, Started: started},
+			want: shown{Status: "Starting", State: run.Starting, Starting: true, Done: "0/1", Active: 1, Started: started},
 		},
 		"a Job with parallelism 0 is idle": {
 			job:  Job("x", Wanting(1, 0), Running(0, 0, 1)),
-			want: workload.Summary{Status: "Idle", Done: "0/1", Retries: 1, Started: started},
+			want: shown{Status: "Idle", State: run.Idle, Done: "0/1", Retries: 1, Started: started},
 		},
 		"an index in backoff is retrying": {
 			job: func() *batchv1.Job {
@@ -71,78 +81,82 @@ func TestSummarizeJob(t *testing.T) {
 				j.Spec.BackoffLimitPerIndex = new(int32(1))
 				return j
 			}(),
-			want: workload.Summary{Status: "Retrying", Done: "0/1", Started: started},
+			want: shown{Status: "Retrying", State: run.Retrying, Done: "0/1", Started: started},
 		},
 		"a Job whose failures a rule ignores waits as well": {
 			job:  Job("x", Running(0, 0, 0)),
-			want: workload.Summary{Status: "Waiting", Done: "0/1", Started: started},
+			want: shown{Status: "Waiting", State: run.Waiting, Done: "0/1", Started: started},
 		},
 		"the last failure of a failed Job is not a retry": {
 			job: Job("x", Failed(time.Minute)),
-			want: workload.Summary{
-				Status: "Failed: BackoffLimitExceeded", Message: "Job has reached the specified backoff limit",
-				Outcome: workload.Failed, Done: "0/1", Retries: 6, Started: started, Ended: Epoch.Add(time.Minute),
+			want: shown{
+				Status: "Failed: BackoffLimitExceeded", State: run.Failed, Message: "Job has reached the specified backoff limit",
+				Done: "0/1", Retries: 6, Started: started, Ended: Epoch.Add(time.Minute),
 			},
 		},
 		"a Job with FailureTarget is failing": {
 			job: Job("x", Running(1, 0, 7),
 				Condition(batchv1.JobFailureTarget, batchv1.JobReasonBackoffLimitExceeded, "Job has reached the specified backoff limit", 0)),
-			want: workload.Summary{
-				Status: "Failing: BackoffLimitExceeded", Message: "Job has reached the specified backoff limit",
+			want: shown{
+				Status: "Failing: BackoffLimitExceeded", State: run.Failing, Message: "Job has reached the specified backoff limit",
 				Done: "0/1", Retries: 6, Active: 1, Started: started,
 			},
 		},
 		"FailureTarget takes precedence over a suspension": {
 			job: Job("x", Suspended(), Running(1, 0, 7), Condition(batchv1.JobFailureTarget, "DeadlineExceeded", "", 0)),
-			want: workload.Summary{
-				Status: "Failing: DeadlineExceeded", Done: "0/1", Retries: 6, Active: 1, Started: started,
+			want: shown{
+				Status: "Failing: DeadlineExceeded", State: run.Failing, Done: "0/1", Retries: 6, Active: 1, Started: started,
 			},
 		},
 		"a Job with SuccessCriteriaMet is completing": {
 			job:  Job("x", Running(0, 1, 0), Condition(batchv1.JobSuccessCriteriaMet, batchv1.JobReasonCompletionsReached, "", 0)),
-			want: workload.Summary{Status: "Completing", Done: "1/1", Started: started},
+			want: shown{Status: "Completing", State: run.Completing, Done: "1/1", Started: started},
 		},
 		"a suspended Job has stopped": {
 			job:  Job("x", Suspended()),
-			want: workload.Summary{Status: "Suspended", Outcome: workload.Stopped, Done: "0/1"},
+			want: shown{Status: "Suspended", State: run.Suspended, Done: "0/1"},
 		},
 		"a resumed Job is running despite a stale condition": {
 			job:  Job("x", Running(1, 0, 0), Condition(batchv1.JobSuspended, "JobSuspended", "Job suspended", 0)),
-			want: workload.Summary{Status: "Running", Done: "0/1", Active: 1, Started: started},
+			want: shown{Status: "Running", State: run.Running, Done: "0/1", Active: 1, Started: started},
 		},
 		"a false condition is ignored": {
 			job: Job("x", Running(1, 0, 0), withStatus(func(s *batchv1.JobStatus) {
 				s.Conditions = []batchv1.JobCondition{{Type: batchv1.JobFailed, Status: corev1.ConditionFalse}}
 			})),
-			want: workload.Summary{Status: "Running", Done: "0/1", Active: 1, Started: started},
+			want: shown{Status: "Running", State: run.Running, Done: "0/1", Active: 1, Started: started},
 		},
 		"a Job that is being deleted is terminating": {
 			job: Job("x", Running(1, 0, 0), func(j *batchv1.Job) {
 				now := metav1.NewTime(Epoch)
 				j.DeletionTimestamp = &now
 			}),
-			want: workload.Summary{Status: "Terminating", Done: "0/1", Active: 1, Started: started},
+			want: shown{Status: "Terminating", State: run.Running, Done: "0/1", Active: 1, Started: started},
 		},
 		"a work queue needs one success of as many pods as its parallelism": {
 			job:  Job("x", Wanting(0, 3), func(j *batchv1.Job) { j.Spec.Completions = nil }, Running(2, 1, 0)),
-			want: workload.Summary{Status: "Running", Done: "1/1 of 3", Active: 2, Started: started},
+			want: shown{Status: "Running", State: run.Running, Done: "1/1 of 3", Active: 2, Started: started},
 		},
 		"a work queue of one pod": {
 			job:  Job("x", func(j *batchv1.Job) { j.Spec.Completions = nil }),
-			want: workload.Summary{Status: "Pending", Done: "0/1"},
+			want: shown{Status: "Pending", State: run.Pending, Done: "0/1"},
 		},
 		"with a limit per index, the last failure of a failed index was not retried": {
 			job: Job("x", Wanting(9, 9), Indexed(), Running(1, 3, 7), func(j *batchv1.Job) {
 				limit, indexes := int32(1), "1,4-5"
 				j.Spec.BackoffLimitPerIndex, j.Status.FailedIndexes = &limit, &indexes
 			}),
-			want: workload.Summary{Status: "Running", Done: "3/9", Retries: 4, Active: 1, Started: started},
+			want: shown{Status: "Running", State: run.Running, Done: "3/9", Retries: 4, Active: 1, Started: started},
 		},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
-			tc.want.Images = "busybox"
-			if diff := cmp.Diff(tc.want, workload.SummarizeJob(tc.job)); diff != "" {
+			s := workload.SummarizeJob(tc.job)
+			if s.Images != "busybox" {
+				t.Errorf("images %q, want busybox", s.Images)
+			}
+			got := shown{s.Status, s.Message, s.Done, s.State, s.Retries, s.Active, s.Starting, s.Started, s.Ended}
+			if diff := cmp.Diff(tc.want, got); diff != "" {
 				t.Errorf("summary (-want +got):\n%s", diff)
 			}
 		})

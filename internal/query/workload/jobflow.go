@@ -3,11 +3,10 @@
 package workload
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -17,10 +16,11 @@ import (
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/apis/volcano/flow"
 	"github.com/drover-dev/drover/internal/core/jobflow"
+	"github.com/drover-dev/drover/internal/core/run"
 )
 
 // JobFlow is the type name of Volcano JobFlows.
-const JobFlow = "jobflow"
+const JobFlow = run.KindJobFlow
 
 func jobFlowKind() *Kind {
 	return &Kind{
@@ -49,44 +49,11 @@ func JobTemplates(client kubernetes.Interface, namespace string) Client {
 
 // SummarizeJobFlow returns the Summary of a JobFlow.
 func SummarizeJobFlow(f *flow.JobFlow) Summary {
-	names := map[string]bool{}
-	for i := range f.Spec.Flows {
-		names[f.Spec.Flows[i].Name] = true
-	}
-	s := Summary{
-		Status: string(f.Status.State.Phase), Done: fmt.Sprintf("%d/%d", len(f.Status.CompletedJobs), len(names)),
-		Active: len(f.Status.RunningJobs) + len(f.Status.PendingJobs), Started: f.CreationTimestamp.Time,
-	}
+	s := newSummary(run.Of(f), string(cmp.Or(f.Status.State.Phase, flow.Pending)), nil)
 	for _, j := range f.Status.JobStatusList {
 		s.Retries += int(j.RestartCount)
 	}
-	switch f.Status.State.Phase {
-	case flow.Succeed:
-		s.Outcome, s.Ended = Succeeded, lastEnd(f)
-	case flow.Failed:
-		s.Outcome, s.Ended = Failed, lastEnd(f)
-		if failed := slices.Concat(f.Status.FailedJobs, f.Status.TerminatedJobs); len(failed) > 0 {
-			s.Message = "failed Jobs: " + strings.Join(failed, ", ")
-		}
-	case "":
-		s.Status = "Pending"
-	case flow.Pending, flow.Running, flow.Terminating:
-	}
-	if f.DeletionTimestamp != nil {
-		s.Status = "Terminating"
-	}
 	return s
-}
-
-// lastEnd returns when the last Job of a flow finished.
-func lastEnd(f *flow.JobFlow) time.Time {
-	var last time.Time
-	for _, j := range f.Status.JobStatusList {
-		if j.EndTimestamp.After(last) {
-			last = j.EndTimestamp.Time
-		}
-	}
-	return last
 }
 
 func jobFlowCells(f *flow.JobFlow, now time.Time) []string {

@@ -12,18 +12,14 @@ import (
 	"strings"
 	"time"
 
-	batchv1 "k8s.io/api/batch/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/apimachinery/pkg/util/duration"
 	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/client-go/kubernetes"
 
-	"github.com/drover-dev/drover/internal/apis/volcano/batch"
-	"github.com/drover-dev/drover/internal/apis/volcano/flow"
-	"github.com/drover-dev/drover/internal/core/diagnosis"
+	"github.com/drover-dev/drover/internal/core/run"
 )
 
 // Object is an API object of any kind.
@@ -108,21 +104,7 @@ func Lookup(name string) *Kind {
 }
 
 // KindName returns the name of the kind of a typed object, or "workload".
-func KindName(o metav1.Object) string {
-	switch o.(type) {
-	case *batchv1.Job:
-		return Job
-	case *batchv1.CronJob:
-		return cronJobKind().Name
-	case *batch.Job:
-		return VCJob
-	case *batch.CronJob:
-		return vcCronJobKind().Name
-	case *flow.JobFlow:
-		return JobFlow
-	}
-	return "workload"
-}
+func KindName(o metav1.Object) string { return cmp.Or(run.KindOf(o), "workload") }
 
 // Names returns the plural names of all kinds, for messages and completion.
 func Names() []string {
@@ -187,76 +169,6 @@ func ParseRefs(args []string) ([]Ref, error) {
 		}
 	}
 	return refs, nil
-}
-
-// Outcome is the coarse state of a workload.
-type Outcome int
-
-// The outcomes.
-const (
-	Unfinished Outcome = iota
-	Succeeded
-	Failed
-	Stopped // suspended or aborted; continues only when it is resumed
-)
-
-// Ended reports whether the workload has finished.
-func (o Outcome) Ended() bool { return o == Succeeded || o == Failed }
-
-// Summary is the one-line status of a workload.
-type Summary struct {
-	Status  string // one or two words, with the reason: "Failed: BackoffLimitExceeded"
-	Message string // the controller's message about a failure, if any
-	Outcome Outcome
-	// Cancelled means that a user terminated the workload.
-	Cancelled bool
-	Done      string // "3/5"
-	Retries   int    // failed pods that were replaced
-	Active    int    // pending and running pods
-	Starting  bool   // some active pods are not ready yet
-	Images    string // of the containers, separated by commas
-	Started   time.Time
-	Ended     time.Time // zero until it finishes
-}
-
-// StatusWith returns Status, corrected by a diagnosis, which may be nil: the status of an object alone does not show that its pods
-// keep failing or cannot start.
-func (s Summary) StatusWith(d *diagnosis.Diagnosis) string {
-	switch {
-	case d == nil || s.Outcome != Unfinished || s.Status == "Terminating":
-		return s.Status
-	case d.State == diagnosis.Retrying:
-		return Retrying
-	case d.State == diagnosis.Stuck:
-		return withReason("Stuck", string(d.Category))
-	}
-	return s.Status
-}
-
-// Duration returns the run time until the end or now, and false if the workload has not started.
-func (s Summary) Duration(now time.Time) (time.Duration, bool) {
-	if s.Started.IsZero() {
-		return 0, false
-	}
-	end := now
-	if !s.Ended.IsZero() {
-		end = s.Ended
-	}
-	return max(0, end.Sub(s.Started)), true
-}
-
-// IsUnstarted reports whether the workload has done nothing so far. A suspension also clears Started.
-func (s Summary) IsUnstarted() bool {
-	return s.Started.IsZero() && s.Retries == 0 && strings.HasPrefix(s.Done, "0/")
-}
-
-// HumanDuration returns Duration as it is shown in tables, or "" if the workload has not started.
-func (s Summary) HumanDuration(now time.Time) string {
-	d, started := s.Duration(now)
-	if !started {
-		return ""
-	}
-	return duration.HumanDuration(d)
 }
 
 // Client is an untyped client for one kind in one namespace.

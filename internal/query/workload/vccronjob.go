@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 
-	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/kubernetes"
@@ -14,6 +13,7 @@ import (
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/core/cronjob"
 	"github.com/drover-dev/drover/internal/core/cronjob/spec"
+	"github.com/drover-dev/drover/internal/core/run"
 )
 
 func vcCronJobKind() *Kind {
@@ -45,9 +45,5 @@ func vcCronJobKind() *Kind {
 
 // SummarizeVCCronJob summarizes a Volcano CronJob.
 func SummarizeVCCronJob(c *batch.CronJob) Summary {
-	var containers []corev1.Container
-	for i := range c.Spec.JobTemplate.Spec.Tasks {
-		containers = append(containers, c.Spec.JobTemplate.Spec.Tasks[i].Template.Spec.Containers...)
-	}
-	return summarizeCron(spec.FromVolcano(c), containers)
+	return summarizeCron(run.Of(c), spec.FromVolcano(c).Spec.Suspend, taskContainers(&c.Spec.JobTemplate.Spec))
 }

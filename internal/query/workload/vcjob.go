@@ -3,9 +3,9 @@
 package workload
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -19,12 +19,12 @@ import (
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/apis/volcano/bus"
 	"github.com/drover-dev/drover/internal/apis/volcano/scheduling"
-	"github.com/drover-dev/drover/internal/core/pipeline/start"
+	"github.com/drover-dev/drover/internal/core/run"
 	"github.com/drover-dev/drover/internal/core/vcjob"
 )
 
 // VCJob is the type name of Volcano Jobs.
-const VCJob = "vcjob"
+const VCJob = run.KindVolcanoJob
 
 func vcJobKind() *Kind {
 	return &Kind{
@@ -55,52 +55,28 @@ func vcJobKind() *Kind {
 	}
 }
 
-// SummarizeVCJob returns the Summary of a Volcano Job.
+// SummarizeVCJob returns the Summary of a Volcano Job. Its status is the phase, which Volcano's users know.
 func SummarizeVCJob(j *batch.Job) Summary {
-	s := Summary{
-		Status: string(j.Status.State.Phase), Retries: int(j.Status.RetryCount), Active: int(j.Status.Pending + j.Status.Running),
-		Started: j.CreationTimestamp.Time, Starting: j.Status.Pending > 0,
-	}
-	wanted := int32(0)
-	var containers []corev1.Container
-	for i := range j.Spec.Tasks {
-		wanted += j.Spec.Tasks[i].Replicas
-		containers = append(containers, j.Spec.Tasks[i].Template.Spec.Containers...)
-	}
-	s.Done, s.Images = fmt.Sprintf("%d/%d", j.Status.Succeeded, wanted), images(containers)
-	at := j.Status.State.LastTransitionTime.Time
-	switch j.Status.State.Phase {
-	case batch.Completed:
-		s.Outcome, s.Ended = Succeeded, at
-	case batch.Failed, batch.Terminated:
-		s.Outcome, s.Ended = Failed, at
-		s.Cancelled = j.Status.State.Phase == batch.Terminated && j.Status.State.Reason == vcjob.ReasonCommandIssued
-		s.Status, s.Message = withReason(s.Status, j.Status.State.Reason), j.Status.State.Message
-	case batch.Aborted:
-		s.Outcome, s.Ended = Stopped, at
-	case "":
-		s.Status = "Pending"
+	r := run.Of(j)
+	status := string(cmp.Or(j.Status.State.Phase, batch.Pending))
+	switch r.State {
+	case run.Failed, run.Canceled:
+		status = withReason(status, r.Reason)
+	case run.Held:
+		status = "Waiting"
 	default:
-		s.Message = j.Status.State.Message
-		if start.IsWait(j.Status.State.Reason) {
-			s.Status, s.Started = "Waiting", time.Time{}
-		}
 	}
-	if stoppedBeforeStart(j) {
-		s.Started = time.Time{}
-	}
-	if j.DeletionTimestamp != nil {
-		s.Status = "Terminating"
-	}
+	s := newSummary(r, status, taskContainers(&j.Spec))
+	s.Retries = int(j.Status.RetryCount)
+	s.Starting = j.Status.Pending > 0
 	return s
 }
 
-// stoppedBeforeStart reports whether a user or an upstream stopped j before it ran. A policy acts on pods, so its Job has started.
-func stoppedBeforeStart(j *batch.Job) bool {
-	s := &j.Status
-	stopped := !vcjob.IsActive(s.State.Phase) && (s.State.Reason == vcjob.ReasonCommandIssued || isUpstreamFailure(s.State.Reason))
-	ran := s.Succeeded+s.Failed+s.RetryCount > 0 || slices.ContainsFunc(s.Conditions, func(c batch.JobCondition) bool { return c.Status == batch.Running })
-	return stopped && !ran
+func taskContainers(spec *batch.JobSpec) (containers []corev1.Container) {
+	for i := range spec.Tasks {
+		containers = append(containers, spec.Tasks[i].Template.Spec.Containers...)
+	}
+	return containers
 }
 
 // vcJobCells returns the columns of a list of Volcano Jobs. TASKS counts running and succeeded pods.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/drover-dev/drover/internal/core/pipeline"
 	"github.com/drover-dev/drover/internal/core/podstate"
+	"github.com/drover-dev/drover/internal/core/run"
 )
 
 // Namespace looks up the Jobs of one namespace.
@@ -49,7 +50,7 @@ func (d Decision) Admit(group string) Decision {
 // WaitForSlot returns d for a Job that waits in line. The message names neither the holders nor the place in line, because each
 // change of those would cost every waiting Job a write.
 func (d Decision) WaitForSlot(group string) Decision {
-	d.Reason, d.Message = ReasonWaitingForGroup, "waiting for a slot in group "+group
+	d.Reason, d.Message = run.ReasonWaitingForGroup, "waiting for a slot in group "+group
 	return d
 }
 
@@ -75,19 +76,19 @@ func Await(j *Job, ns Namespace, now time.Time) (d Decision, ready bool) {
 			d.record(dep, up)
 		case up.Result == Failed:
 			waits = append(waits, fmt.Sprintf("%s, which has failed", describeUpstream(dep.Ref, up)))
-			d.fail(ReasonDependencyFailed, "upstream %s has failed", describeUpstream(dep.Ref, up))
+			d.fail(run.ReasonDependencyFailed, "upstream %s has failed", describeUpstream(dep.Ref, up))
 		default:
 			waits = append(waits, describeUpstream(dep.Ref, up))
 		}
 	}
 	switch {
 	case j.Problem != "":
-		d.Failed, d.Reason, d.Message = false, ReasonInvalidCondition, j.Problem
+		d.Failed, d.Reason, d.Message = false, run.ReasonInvalidCondition, j.Problem
 	case d.Failed && !j.Suspended:
 	case waits != nil:
-		d.Failed, d.Reason, d.Message = false, ReasonWaitingForDependency, "waiting for "+strings.Join(waits, "; ")
+		d.Failed, d.Reason, d.Message = false, run.ReasonWaitingForDependency, "waiting for "+strings.Join(waits, "; ")
 		if path := cycle(j, ns); path != nil {
-			d.Reason, d.Message = ReasonDependencyCycle, "the upstreams form a cycle: "+pipeline.FormatPath(path)
+			d.Reason, d.Message = run.ReasonDependencyCycle, "the upstreams form a cycle: "+pipeline.FormatPath(path)
 		}
 	}
 	return d, d.Reason == "" && !j.Suspended
@@ -107,7 +108,7 @@ func (d *Decision) limitWait(j *Job, missing pipeline.Ref, now time.Time) {
 	if left := podstate.Latest(j.Created).Add(j.AfterTimeout).Sub(now); left > 0 {
 		d.checkWithin(left)
 	} else {
-		d.fail(ReasonDependencyTimeout, "upstream %s does not exist after %v (%s)", missing, j.AfterTimeout, pipeline.AfterTimeoutAnnotation)
+		d.fail(run.ReasonDependencyTimeout, "upstream %s does not exist after %v (%s)", missing, j.AfterTimeout, pipeline.AfterTimeoutAnnotation)
 	}
 }
 
@@ -180,7 +181,7 @@ func cycle(j *Job, ns Namespace) []pipeline.Ref {
 
 // EventType returns the type of the event that reports a wait or an admission. It is a warning if only the user can end the wait.
 func EventType(reason string) string {
-	if reason == ReasonInvalidCondition || reason == ReasonDependencyCycle {
+	if reason == run.ReasonInvalidCondition || reason == run.ReasonDependencyCycle {
 		return corev1.EventTypeWarning
 	}
 	return corev1.EventTypeNormal

@@ -19,38 +19,19 @@ import (
 
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/core/pipeline"
+	"github.com/drover-dev/drover/internal/core/run"
 )
 
 const (
 	// StateKey holds a State. It is an annotation of a Job, written with its status. The status write of a custom resource cannot
 	// change annotations, so for a Volcano Job it is an entry of status.controlledResources.
 	StateKey = "drover.dev/start-state"
-	// Condition is False while a Job waits, and True while it may create pods.
-	Condition batchv1.JobConditionType = "drover.dev/Admitted"
-	// RetryOfAnnotation names the Job whose failed work a Job retries.
-	RetryOfAnnotation = "drover.dev/retry-of"
 
 	// GroupLabel on a pod is the concurrency group of its Job. It keeps the slot occupied while the pod outlives that Job.
 	GroupLabel = pipeline.GroupAnnotation
 	// HolderLabel is the UID of that Job.
 	HolderLabel = "drover.dev/group-holder"
 )
-
-// The reasons why a Job waits, and why it fails without having started.
-const (
-	ReasonWaitingForDependency = "WaitingForDependency"
-	ReasonWaitingForGroup      = "WaitingForGroup"
-	ReasonInvalidCondition     = "InvalidStartCondition"
-	ReasonDependencyCycle      = "DependencyCycle"
-
-	ReasonDependencyFailed  = "DependencyFailed"
-	ReasonDependencyTimeout = "DependencyTimeout"
-)
-
-// IsWait reports whether reason is that of a Job which waits for a start condition.
-func IsWait(reason string) bool {
-	return slices.Contains([]string{ReasonWaitingForDependency, ReasonWaitingForGroup, ReasonInvalidCondition, ReasonDependencyCycle}, reason)
-}
 
 // Annotations returns the annotations that set start conditions.
 func Annotations() []string {
@@ -127,7 +108,7 @@ func (s State) Released() State {
 func Applies(o metav1.Object) bool {
 	switch j := o.(type) {
 	case *batchv1.Job:
-		return hasAny(j.Annotations) || misplaced(&j.Spec.Template) != "" || conditionOf(j, Condition) != nil
+		return hasAny(j.Annotations) || misplaced(&j.Spec.Template) != "" || run.ConditionOf(j, run.AdmittedCondition) != nil
 	case *batch.Job:
 		return hasAny(j.Annotations) || misplacedInTasks(j) != "" || j.Status.ControlledResources[StateKey] != ""
 	}
@@ -146,21 +127,12 @@ func Of(o metav1.Object) *Job {
 }
 
 func ofJob(o *batchv1.Job) *Job {
-	j := newJob(pipeline.KindJob, o, o.Annotations[StateKey], misplaced(&o.Spec.Template))
-	isTrue := func(kind batchv1.JobConditionType) bool {
-		c := conditionOf(o, kind)
-		return c != nil && c.Status == corev1.ConditionTrue
-	}
-	switch {
-	case isTrue(batchv1.JobComplete):
-		j.Result = Succeeded
-	case isTrue(batchv1.JobFailed):
-		j.Result = Failed
-	}
+	j := newJob(o, o.Annotations[StateKey], misplaced(&o.Spec.Template))
 	j.Suspended = o.Spec.Suspend != nil && *o.Spec.Suspend
 	// The condition decides, because users can erase or edit annotations. A Job without it was started before it had conditions.
-	admitted := o.Status.StartTime != nil && !isTrue(batchv1.JobSuspended)
-	if c := conditionOf(o, Condition); c != nil {
+	suspension := run.ConditionOf(o, batchv1.JobSuspended)
+	admitted := o.Status.StartTime != nil && (suspension == nil || suspension.Status != corev1.ConditionTrue)
+	if c := run.ConditionOf(o, run.AdmittedCondition); c != nil {
 		admitted = c.Status == corev1.ConditionTrue
 		j.setWait(c.Reason, c.Message)
 	}
@@ -171,14 +143,7 @@ func ofJob(o *batchv1.Job) *Job {
 func ofVolcanoJob(o *batch.Job) *Job {
 	s := &o.Status
 	stored := s.ControlledResources[StateKey]
-	j := newJob(pipeline.KindVolcanoJob, o, stored, misplacedInTasks(o))
-	switch s.State.Phase {
-	case batch.Completed:
-		j.Result = Succeeded
-	case batch.Failed, batch.Terminated:
-		j.Result = Failed
-	default:
-	}
+	j := newJob(o, stored, misplacedInTasks(o))
 	pending := s.State.Phase == "" || s.State.Phase == batch.Pending
 	admitted := j.State.Admitted || stored == "" && (!pending || s.Pending+s.Running > 0)
 	j.setAdmitted(admitted && s.State.Phase != batch.Aborted)
@@ -187,11 +152,9 @@ func ofVolcanoJob(o *batch.Job) *Job {
 	return j
 }
 
-func newJob(kind string, o metav1.Object, stored, misplacedKey string) *Job {
-	j := &Job{
-		Ref: pipeline.Ref{Kind: kind, Name: o.GetName()}, UID: o.GetUID(), Created: o.GetCreationTimestamp().Time,
-		RetryOf: o.GetAnnotations()[RetryOfAnnotation], Deleting: o.GetDeletionTimestamp() != nil,
-	}
+func newJob(o metav1.Object, stored, misplacedKey string) *Job {
+	s := run.Of(o)
+	j := &Job{Ref: s.Ref, UID: s.UID, Created: s.Created, RetryOf: s.RetryOf, Deleting: s.Deleting, Result: resultOf(s.State)}
 	if stored == "" || json.Unmarshal([]byte(stored), &j.State) != nil || j.State.UID != j.UID {
 		j.State = State{UID: j.UID}
 	}
@@ -205,8 +168,18 @@ func newJob(kind string, o metav1.Object, stored, misplacedKey string) *Job {
 	return j
 }
 
+func resultOf(state run.State) Result {
+	switch {
+	case state == run.Succeeded:
+		return Succeeded
+	case state.IsFinalFailure():
+		return Failed
+	}
+	return Unfinished
+}
+
 func (j *Job) setWait(reason, message string) {
-	if IsWait(reason) && j.Result == Unfinished {
+	if run.IsWait(reason) && j.Result == Unfinished {
 		j.WaitReason, j.WaitMessage = reason, message
 	}
 }
@@ -323,13 +296,4 @@ func misplacedInTasks(j *batch.Job) (key string) {
 		key = cmp.Or(key, misplaced(&j.Spec.Tasks[i].Template))
 	}
 	return key
-}
-
-func conditionOf(j *batchv1.Job, kind batchv1.JobConditionType) *batchv1.JobCondition {
-	for i := range j.Status.Conditions {
-		if c := &j.Status.Conditions[i]; c.Type == kind {
-			return c
-		}
-	}
-	return nil
 }

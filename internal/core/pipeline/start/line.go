@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/drover-dev/drover/internal/core/pipeline"
+	"github.com/drover-dev/drover/internal/core/run"
 )
 
 // Line is the state of one concurrency group.
@@ -80,9 +81,9 @@ func Causes(j *Job, namespace []*Job) (causes []string) {
 		}
 		seen.Insert(at.UID)
 		switch {
-		case at.WaitReason == ReasonWaitingForGroup:
+		case at.WaitReason == run.ReasonWaitingForGroup:
 			causes = append(causes, describeLine(at, ns))
-		case at.WaitReason == ReasonWaitingForDependency:
+		case at.WaitReason == run.ReasonWaitingForDependency:
 			causes = append(causes, fmt.Sprintf("%s is %s", at.Ref, at.WaitMessage))
 			for _, dep := range at.Unmet() {
 				if up := Resolve(dep.Ref, ns); up != nil && up.Result == Unfinished {

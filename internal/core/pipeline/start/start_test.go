@@ -14,6 +14,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/drover-dev/drover/internal/core/run"
 )
 
 var t0 = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
@@ -29,8 +31,8 @@ func object(name string, created int, settings ...string) *batchv1.Job {
 		if key, value, ok := strings.Cut(s, "="); ok {
 			metav1.SetMetaDataAnnotation(&j.ObjectMeta, "drover.dev/"+key, value)
 			continue
-		} else if IsWait(s) {
-			c = batchv1.JobCondition{Type: Condition, Status: corev1.ConditionFalse, Reason: s, Message: "waiting"}
+		} else if run.IsWait(s) {
+			c = batchv1.JobCondition{Type: run.AdmittedCondition, Status: corev1.ConditionFalse, Reason: s, Message: "waiting"}
 		}
 		j.Status.Conditions = append(j.Status.Conditions, c)
 	}
@@ -41,7 +43,7 @@ func job(name string, created int, settings ...string) *Job {
 	return Of(object(name, created, settings...))
 }
 
-const admitted = string(Condition)
+const admitted = string(run.AdmittedCondition)
 
 func TestAwait(t *testing.T) {
 	for name, tc := range map[string]struct {
@@ -113,7 +115,7 @@ func TestInvalidConditionsHoldTheJob(t *testing.T) {
 		"is on the pod template":       misplaced,
 	} {
 		d, ready := Await(Of(o), jobList{job("a", 0, "Complete")}, t0)
-		if !Applies(o) || ready || d.Failed || d.Reason != ReasonInvalidCondition || !strings.Contains(d.Message, want) {
+		if !Applies(o) || ready || d.Failed || d.Reason != run.ReasonInvalidCondition || !strings.Contains(d.Message, want) {
 			t.Errorf("%v: ready is %t with %+v, want the problem %q", o.Annotations, ready, d, want)
 		}
 	}
@@ -150,8 +152,8 @@ func TestHolderKeepsItsSlotWhenItsAnnotationChanges(t *testing.T) {
 
 func TestCausesReachTheFirstCause(t *testing.T) {
 	ns := jobList{
-		job("load", 0, "after=job/migrate", ReasonWaitingForDependency), job("migrate", 2, "group=db", ReasonWaitingForGroup),
-		job("earlier", 1, "group=db", ReasonWaitingForGroup), job("backup", 0, "group=db", admitted),
+		job("load", 0, "after=job/migrate", run.ReasonWaitingForDependency), job("migrate", 2, "group=db", run.ReasonWaitingForGroup),
+		job("earlier", 1, "group=db", run.ReasonWaitingForGroup), job("backup", 0, "group=db", admitted),
 	}
 	want := []string{"job/load is waiting", "job/migrate is waiting for a slot in group db (limit 1), held by job/backup; it is number 2 in line"}
 	if diff := cmp.Diff(want, Causes(ns[0], ns)); diff != "" {

@@ -91,14 +91,14 @@ func TestImportsFollowTheLayers(t *testing.T) {
 
 func TestControllersShareOnlyTheRuntime(t *testing.T) {
 	const controllers = "internal/controller"
-	shared := []string{controllers + "/reconcile", controllers + "/informers", controllers + "/reconciletest"}
+	shared := []string{controllers + "/reconcile", controllers + "/informers", controllers + "/gate", controllers + "/reconciletest"}
 	for _, f := range files(t) {
 		if !isBelow(f.pkg, controllers) || f.test {
 			continue
 		}
 		for _, imported := range f.imports {
 			if other := strings.TrimPrefix(imported, module); isBelow(other, controllers) && !slices.Contains(shared, other) {
-				t.Errorf("%s imports the controller %s: move what both need to reconcile, informers or core", f.path, other)
+				t.Errorf("%s imports the controller %s: move what both need to reconcile, informers, gate or core", f.path, other)
 			}
 		}
 	}

@@ -20,8 +20,8 @@ import (
 	"k8s.io/utils/clock"
 
 	"github.com/drover-dev/drover/internal/controller/cronjob"
+	"github.com/drover-dev/drover/internal/controller/gate"
 	"github.com/drover-dev/drover/internal/controller/informers"
-	"github.com/drover-dev/drover/internal/controller/reconcile"
 	"github.com/drover-dev/drover/internal/kubeclient/eventqueue"
 	"github.com/drover-dev/drover/internal/kubeclient/limiter"
 	"github.com/drover-dev/drover/internal/manager/config"
@@ -42,7 +42,7 @@ type component interface {
 // Controllers runs the enabled controllers on one set of informers.
 type Controllers struct {
 	kinds      *informers.KubeCaches
-	gate       *reconcile.Gate // shared by the Job and Volcano Job controllers
+	gate       *gate.Gate // shared by the Job and Volcano Job controllers
 	events     record.EventBroadcaster
 	sink       *eventqueue.Sink
 	requests   *limiter.Limiter
@@ -73,7 +73,7 @@ func newControllers(cfg config.Controllers, rc *rest.Config, standby *informers.
 	}
 	c := &Controllers{
 		kinds:      informers.NewKubeCaches(client, resync, cfg.Namespaces),
-		gate:       reconcile.NewGate(client, clock.RealClock{}),
+		gate:       gate.New(client, clock.RealClock{}),
 		events:     newBroadcaster(),
 		sink:       eventqueue.New(&typedcorev1.EventSinkImpl{Interface: client.CoreV1().Events("")}, log),
 		requests:   requests,

@@ -75,18 +75,18 @@ var plantedBugs = []plantedBug{
 		"return !stored || !o.Start.State.Admitted", "return !stored && !BUG || !o.Start.State.Admitted", "",
 	},
 	{
-		"late-admission-is-trusted", "group-overtaken", "controller/reconcile",
+		"late-admission-is-trusted", "group-overtaken", "controller/gate",
 		"if m.unadmitted && !hasPods", "if !BUG && m.unadmitted && !hasPods", "and its limit is 1",
 	},
 	{
-		"recovered-slot-is-never-released", "group-order", "controller/reconcile",
+		"recovered-slot-is-never-released", "group-order", "controller/gate",
 		"barrier[kind] = o.GetResourceVersion()",
-		`if BUG { g.mu.Lock(); g.groupLocked(groupKey{namespace, start.Of(o).Group}).grants[o.GetUID()] = grant{kind, KeyOf(o), "999999"}; g.mu.Unlock() }
+		`if BUG { g.mu.Lock(); g.groupLocked(groupKey{namespace, start.Of(o).Group}).grants[o.GetUID()] = grant{kind, reconcile.KeyOf(o), "999999"}; g.mu.Unlock() }
 		barrier[kind] = o.GetResourceVersion()`,
 		"WaitingForGroup",
 	},
 	{
-		"ttl-ignores-the-dependents", "after-ttl-0", "controller/reconcile",
+		"ttl-ignores-the-dependents", "after-ttl-0", "controller/gate",
 		"if !g.isRecorded(j) {", "if !BUG && !g.isRecorded(j) {", "",
 	},
 	{

@@ -12,17 +12,16 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/kubernetes"
 
-	"github.com/drover-dev/drover/internal/controller/informers"
-	"github.com/drover-dev/drover/internal/controller/reconcile"
+	"github.com/drover-dev/drover/internal/controller/gate"
 	"github.com/drover-dev/drover/internal/core/job"
-	"github.com/drover-dev/drover/internal/core/pipeline"
 	"github.com/drover-dev/drover/internal/core/pipeline/start"
+	"github.com/drover-dev/drover/internal/core/run"
 	"github.com/drover-dev/drover/internal/kubeclient/limiter"
 )
 
 func (c *Controller) attachGate(client kubernetes.Interface, synced func() bool) {
-	c.cfg.Gate.Attach(pipeline.KindJob, reconcile.GateKind{
-		Cache: c.jobs, Synced: synced, SeenVersion: informers.SeenVersion, Queue: c.queue,
+	c.cfg.Gate.Attach(run.KindJob, gate.Kind{
+		Cache: c.jobs, Synced: synced, Queue: c.queue,
 		Get: func(ctx context.Context, namespace, name string) (metav1.Object, error) {
 			return c.api.Job(ctx, namespace, name)
 		},

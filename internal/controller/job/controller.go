@@ -15,6 +15,7 @@ import (
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/utils/clock"
 
+	"github.com/drover-dev/drover/internal/controller/gate"
 	"github.com/drover-dev/drover/internal/controller/informers"
 	"github.com/drover-dev/drover/internal/controller/reconcile"
 	"github.com/drover-dev/drover/internal/core/job"
@@ -37,7 +38,7 @@ type Config struct {
 	// Options are the limits of each decision; default job.DefaultOptions.
 	Options job.Options
 	// Gate checks start conditions, and is shared with the Volcano Job controller; default: one for Jobs alone.
-	Gate *reconcile.Gate
+	Gate *gate.Gate
 
 	elastic bool // Workers has its default
 }
@@ -105,18 +106,18 @@ func New(cfg Config, client kubernetes.Interface, caches *informers.KubeCaches, 
 	registerMetrics()
 	api := newJobClient(client)
 	if cfg.Gate == nil {
-		cfg.Gate = reconcile.NewGate(client, c)
+		cfg.Gate = gate.New(client, c)
 	}
 	jc := newController(cfg, api, events, c, log, func(name string, workers int) reconcile.Queue {
 		return reconcile.NewFairQueue(name, workers, c)
 	})
 	jc.background = api.status.WatchServerVersion
-	jc.ttl.Recorded = reconcile.AndByDependents(recordedByCronJob(client), cfg.Gate)
+	jc.ttl.Recorded = gate.AndByDependents(recordedByCronJob(client), cfg.Gate)
 	jobs, pods := caches.Jobs(), caches.Pods()
 	if err := pods.AddIndexers(informers.PodIndexers); err != nil {
 		return nil, fmt.Errorf("indexing pods: %w", err)
 	}
-	if err := errors.Join(jobs.AddIndexers(jobIndexers), jobs.AddIndexers(reconcile.GateIndexers())); err != nil {
+	if err := errors.Join(jobs.AddIndexers(jobIndexers), jobs.AddIndexers(gate.Indexers())); err != nil {
 		return nil, fmt.Errorf("indexing Jobs: %w", err)
 	}
 	jc.jobs, jc.pods, jc.deleted = jobs.GetIndexer(), pods.GetIndexer(), caches.DeletedJobs

@@ -14,6 +14,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/client-go/tools/cache"
 
+	"github.com/drover-dev/drover/internal/controller/gate"
 	"github.com/drover-dev/drover/internal/controller/informers"
 	"github.com/drover-dev/drover/internal/controller/reconcile"
 	"github.com/drover-dev/drover/internal/controller/reconciletest"
@@ -48,7 +49,7 @@ func newWorld(t *testing.T, cfg Config) *world {
 // start starts a controller without state, as after a restart, and fills its caches.
 func (w *world) start() {
 	newQueue := func(string, int) reconcile.Queue { return w.NewQueue() }
-	w.cfg.Gate = reconcile.NewGate(nil, w.Clock) // start conditions are tested in test/faults
+	w.cfg.Gate = gate.New(nil, w.Clock) // start conditions are tested in test/faults
 	w.c = newController(w.cfg, simulatedAPI{w.cluster}, w, w.Clock, slog.New(slog.DiscardHandler), newQueue)
 	w.Loops = w.c.loops()
 	w.jobCache = cache.NewIndexer(cache.MetaNamespaceKeyFunc, jobIndexers)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/apis/volcano/bus"
+	"github.com/drover-dev/drover/internal/controller/gate"
 	"github.com/drover-dev/drover/internal/controller/informers"
 	"github.com/drover-dev/drover/internal/controller/reconcile"
 	"github.com/drover-dev/drover/internal/core/vcjob"
@@ -43,7 +44,7 @@ type Config struct {
 	// Admission is required with Options.Own.
 	Admission Admission
 	// Gate checks start conditions, and is shared with the Job controller; default: one for Volcano Jobs alone.
-	Gate *reconcile.Gate
+	Gate *gate.Gate
 }
 
 // Validate returns an error for invalid settings.
@@ -91,10 +92,10 @@ func New(cfg Config, kube kubernetes.Interface, vc *client.Client, kubeCaches *i
 	}
 	registerMetrics()
 	if cfg.Gate == nil {
-		cfg.Gate = reconcile.NewGate(kube, c)
+		cfg.Gate = gate.New(kube, c)
 	}
 	vj := newController(cfg, apiClient{kube, vc}, events, c, log)
-	vj.ttl.Recorded = reconcile.AndByDependents(recordedByOwner(vc), cfg.Gate)
+	vj.ttl.Recorded = gate.AndByDependents(recordedByOwner(vc), cfg.Gate)
 	pods := kubeCaches.Pods()
 	if _, exists := pods.GetIndexer().GetIndexers()[informers.PodsOfJob]; !exists {
 		if err := pods.AddIndexers(informers.PodIndexers); err != nil {
@@ -113,7 +114,7 @@ func New(cfg Config, kube kubernetes.Interface, vc *client.Client, kubeCaches *i
 	vj.jobs, vj.pods, vj.groups, vj.commands = jobs.GetIndexer(), pods.GetIndexer(), groups.GetIndexer(), commands.GetIndexer()
 	vj.queues, vj.priorities = queues.GetIndexer(), priorities.GetIndexer()
 	vj.attachGate(vc, jobs.HasSynced)
-	errs := []error{pods.SetTransform(slim.Pod), jobs.AddIndexers(reconcile.GateIndexers())}
+	errs := []error{pods.SetTransform(slim.Pod), jobs.AddIndexers(gate.Indexers())}
 	watch := func(informer cache.SharedIndexInformer, handler cache.ResourceEventHandler) {
 		registration, err := informer.AddEventHandler(handler)
 		if err == nil {

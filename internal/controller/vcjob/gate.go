@@ -9,17 +9,16 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 
-	"github.com/drover-dev/drover/internal/controller/informers"
-	"github.com/drover-dev/drover/internal/controller/reconcile"
-	"github.com/drover-dev/drover/internal/core/pipeline"
+	"github.com/drover-dev/drover/internal/controller/gate"
 	"github.com/drover-dev/drover/internal/core/podstate"
+	"github.com/drover-dev/drover/internal/core/run"
 	"github.com/drover-dev/drover/internal/core/vcjob"
 	"github.com/drover-dev/drover/internal/kubeclient/volcano/client"
 )
 
 func (c *Controller) attachGate(vc *client.Client, synced func() bool) {
-	c.cfg.Gate.Attach(pipeline.KindVolcanoJob, reconcile.GateKind{
-		Cache: c.jobs, Synced: synced, SeenVersion: informers.SeenVersion, Queue: c.queue,
+	c.cfg.Gate.Attach(run.KindVolcanoJob, gate.Kind{
+		Cache: c.jobs, Synced: synced, Queue: c.queue,
 		Get: func(ctx context.Context, namespace, name string) (metav1.Object, error) {
 			return c.api.Job(ctx, namespace, name)
 		},

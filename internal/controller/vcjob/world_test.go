@@ -28,6 +28,7 @@ import (
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/apis/volcano/bus"
 	"github.com/drover-dev/drover/internal/apis/volcano/scheduling"
+	"github.com/drover-dev/drover/internal/controller/gate"
 	"github.com/drover-dev/drover/internal/controller/informers"
 	"github.com/drover-dev/drover/internal/controller/reconcile"
 	"github.com/drover-dev/drover/internal/controller/reconciletest"
@@ -68,7 +69,7 @@ func newVCWorld(t *testing.T, cfg Config) *vcWorld {
 
 // start starts a controller without state, as after a restart, and fills its caches.
 func (w *vcWorld) start() {
-	w.cfg.Gate = reconcile.NewGate(nil, w.clock) // start conditions are tested in test/faults
+	w.cfg.Gate = gate.New(nil, w.clock) // start conditions are tested in test/faults
 	w.c = newController(w.cfg, simulatedVCAPI{w.cluster}, w, w.clock, slog.New(slog.DiscardHandler))
 	w.c.generateKeys = func() (plugin.Keys, error) {
 		w.keys++

@@ -9,5 +9,5 @@
 // The conditions fail closed: a Job waits while one is invalid or cannot be checked. There is no lock object. A Job's admission is
 // part of its own status, and is stored before its first pod is created.
 //
-// Start reading at Await, then at Line. reconcile.Gate applies both to the controllers' caches.
+// Start reading at Await, then at Line. gate.Gate applies both to the controllers' caches.
 package start

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package reconcile
+package gate
 
 import (
 	"context"
@@ -17,6 +17,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/resourceversion"
 	"k8s.io/client-go/tools/pager"
 
+	"github.com/drover-dev/drover/internal/controller/informers"
+	"github.com/drover-dev/drover/internal/controller/reconcile"
 	"github.com/drover-dev/drover/internal/core/pipeline"
 	"github.com/drover-dev/drover/internal/core/pipeline/start"
 	"github.com/drover-dev/drover/internal/core/podstate"
@@ -144,7 +146,7 @@ func (g *Gate) grantLocked(key groupKey, o metav1.Object, j *start.Job) (line *s
 		}
 		return line, -1
 	}
-	gr.grants[j.UID], g.syncing[j.UID] = grant{j.Kind, KeyOf(o), o.GetResourceVersion()}, syncingJob{key, j.Ref}
+	gr.grants[j.UID], g.syncing[j.UID] = grant{j.Kind, reconcile.KeyOf(o), o.GetResourceVersion()}, syncingJob{key, j.Ref}
 	if m := gr.members[j.UID]; m != nil {
 		m.unadmitted = false
 	}
@@ -294,7 +296,7 @@ func (g *Gate) isPastBarrierLocked(namespace string) bool {
 	barrier := g.barriers[namespace]
 	maps.DeleteFunc(barrier, func(kind, version string) bool {
 		k := g.kinds[kind]
-		seen := k.SeenVersion(k.Cache, namespace)
+		seen := informers.SeenVersion(k.Cache, namespace)
 		return k.Synced() && (seen == version || isNewer(seen, version))
 	})
 	return barrier != nil && len(barrier) == 0

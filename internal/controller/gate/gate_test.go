@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package reconcile
+package gate
 
 import (
 	"sync"
@@ -11,7 +11,7 @@ import (
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/utils/clock"
 
-	"github.com/drover-dev/drover/internal/core/pipeline"
+	"github.com/drover-dev/drover/internal/core/run"
 )
 
 // hookedIndexer is an empty cache that calls read for every index lookup.
@@ -28,13 +28,13 @@ func (h hookedIndexer) ByIndex(_, _ string) ([]any, error) {
 
 // On a standby's caches, the Job controller receives events while the Volcano Job controller is still being built.
 func TestAttachWaitsForARunningHandler(t *testing.T) {
-	g := NewGate(nil, clock.RealClock{})
-	empty := cache.NewIndexer(cache.MetaNamespaceKeyFunc, GateIndexers())
+	g := New(nil, clock.RealClock{})
+	empty := cache.NewIndexer(cache.MetaNamespaceKeyFunc, Indexers())
 	attached := make(chan struct{})
-	g.Attach(pipeline.KindJob, GateKind{Cache: hookedIndexer{empty, sync.OnceFunc(func() {
+	g.Attach(run.KindJob, Kind{Cache: hookedIndexer{empty, sync.OnceFunc(func() {
 		go func() {
 			defer close(attached)
-			g.Attach(pipeline.KindVolcanoJob, GateKind{Cache: empty})
+			g.Attach(run.KindVolcanoJob, Kind{Cache: empty})
 		}()
 		select {
 		case <-attached:

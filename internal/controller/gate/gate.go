@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package reconcile
+package gate
 
 import (
 	"context"
@@ -17,6 +17,7 @@ import (
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/utils/clock"
 
+	"github.com/drover-dev/drover/internal/controller/reconcile"
 	"github.com/drover-dev/drover/internal/core/pipeline"
 	"github.com/drover-dev/drover/internal/core/pipeline/start"
 	"github.com/drover-dev/drover/internal/core/run"
@@ -27,7 +28,7 @@ import (
 type Gate struct {
 	listPods func(ctx context.Context, namespace string, options metav1.ListOptions) (*corev1.PodList, error)
 	clock    clock.PassiveClock
-	kinds    map[string]*GateKind // complete before the first sync; until then guarded by mu
+	kinds    map[string]*Kind // complete before the first sync; until then guarded by mu
 
 	mu     sync.Mutex
 	groups map[groupKey]*group
@@ -40,31 +41,29 @@ type Gate struct {
 	results map[types.UID]map[pipeline.Ref]*start.Job
 }
 
-// GateKind connects one controller to a Gate. Keys are "namespace/name".
-type GateKind struct {
-	// Cache has the indexes of GateIndexers. Synced reports whether it is filled.
+// Kind connects one controller to a Gate. Keys are "namespace/name".
+type Kind struct {
+	// Cache has the indexes of Indexers. Synced reports whether it is filled.
 	Cache  cache.Indexer
 	Synced func() bool
-	// SeenVersion is informers.SeenVersion.
-	SeenVersion func(c cache.Indexer, namespace string) string
 	// Get and List read from the API server.
 	Get  func(ctx context.Context, namespace, name string) (metav1.Object, error)
 	List func(ctx context.Context, namespace string, options metav1.ListOptions) (runtime.Object, error)
 	// Queue is that of the controller's syncs.
-	Queue Queue
+	Queue reconcile.Queue
 	// IsForeign reports whether another controller runs a Job. It is optional.
 	IsForeign func(metav1.Object) bool
 }
 
-// The names of GateIndexers. Values start with the namespace.
+// The names of Indexers. Values start with the namespace.
 const (
 	byGroup    = "gateGroup"    // unfinished Jobs by concurrency group
 	byUpstream = "gateUpstream" // unfinished Jobs by each upstream that they have not recorded as met
 	byRetryOf  = "gateRetryOf"  // by the name of the Job that they retry
 )
 
-// GateIndexers returns the indexes that a Gate needs over Jobs and Volcano Jobs.
-func GateIndexers() cache.Indexers {
+// Indexers returns the indexes that a Gate needs over Jobs and Volcano Jobs.
+func Indexers() cache.Indexers {
 	live := func(values func(j *start.Job) []string) cache.IndexFunc {
 		return func(object any) (keys []string, _ error) {
 			o := object.(metav1.Object)
@@ -99,19 +98,19 @@ func GateIndexers() cache.Indexers {
 	}
 }
 
-// NewGate returns a Gate without kinds.
-func NewGate(client kubernetes.Interface, c clock.PassiveClock) *Gate {
+// New returns a Gate without kinds.
+func New(client kubernetes.Interface, c clock.PassiveClock) *Gate {
 	return &Gate{
 		listPods: func(ctx context.Context, namespace string, options metav1.ListOptions) (*corev1.PodList, error) {
 			return client.CoreV1().Pods(namespace).List(ctx, options)
 		},
-		clock: c, kinds: map[string]*GateKind{}, groups: map[groupKey]*group{}, syncing: map[types.UID]syncingJob{},
+		clock: c, kinds: map[string]*Kind{}, groups: map[groupKey]*group{}, syncing: map[types.UID]syncingJob{},
 		barriers: map[string]map[string]string{}, results: map[types.UID]map[pipeline.Ref]*start.Job{},
 	}
 }
 
-// Attach adds pipeline.KindJob or pipeline.KindVolcanoJob. It must be called before the first sync.
-func (g *Gate) Attach(kind string, k GateKind) {
+// Attach adds run.KindJob or run.KindVolcanoJob. It must be called before the first sync.
+func (g *Gate) Attach(kind string, k Kind) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.kinds[kind] = &k
@@ -205,7 +204,7 @@ func (g *Gate) JobChanged(before, after metav1.Object) {
 }
 
 func (g *Gate) enqueue(namespace string, j *start.Job) {
-	g.kinds[j.Kind].Queue.AddWithPriority(namespace+"/"+j.Name, Urgent, 0)
+	g.kinds[j.Kind].Queue.AddWithPriority(namespace+"/"+j.Name, reconcile.Urgent, 0)
 }
 
 // sameForOthers reports whether two versions of a Job are equal for its dependents and its group.
@@ -215,8 +214,8 @@ func sameForOthers(a, b *start.Job) bool {
 		(a.WaitReason == run.ReasonDependencyCycle) == (b.WaitReason == run.ReasonDependencyCycle)
 }
 
-// AndByDependents extends a TTL.Recorded function, so that an expired Job also waits until its dependents have stored its result.
-func AndByDependents[T Object](recorded func(context.Context, T) (bool, error), g *Gate) func(context.Context, T) (bool, error) {
+// AndByDependents extends a reconcile.TTL.Recorded function, so that an expired Job also waits until its dependents have stored its result.
+func AndByDependents[T reconcile.Object](recorded func(context.Context, T) (bool, error), g *Gate) func(context.Context, T) (bool, error) {
 	return func(ctx context.Context, j T) (bool, error) {
 		if !g.isRecorded(j) {
 			return false, nil
@@ -283,19 +282,19 @@ func (v view) Retries(ref pipeline.Ref) (retries []*start.Job) {
 	return append(retries, k.summarize(k.indexed(byRetryOf, v.namespace+"/"+ref.Name))...)
 }
 
-func (k *GateKind) cached(key string) metav1.Object {
+func (k *Kind) cached(key string) metav1.Object {
 	if o, exists, err := k.Cache.GetByKey(key); err == nil && exists {
 		return o.(metav1.Object)
 	}
 	return nil
 }
 
-func (k *GateKind) indexed(index, value string) []any {
+func (k *Kind) indexed(index, value string) []any {
 	found, _ := k.Cache.ByIndex(index, value) // fails only for an unknown index
 	return found
 }
 
-func (k *GateKind) summarize(objects []any) []*start.Job {
+func (k *Kind) summarize(objects []any) []*start.Job {
 	jobs := make([]*start.Job, len(objects))
 	for i, o := range objects {
 		jobs[i] = k.summary(o.(metav1.Object))
@@ -303,7 +302,7 @@ func (k *GateKind) summarize(objects []any) []*start.Job {
 	return jobs
 }
 
-func (k *GateKind) summary(o metav1.Object) *start.Job {
+func (k *Kind) summary(o metav1.Object) *start.Job {
 	j := start.Of(o)
 	j.Foreign = k.IsForeign != nil && k.IsForeign(o)
 	return j

@@ -165,7 +165,7 @@ func (s *jobSync) createOne(ctx context.Context, c job.Creation) error {
 		}
 		return err
 	}
-	s.state.expect(created.UID)
+	s.state.pods.Mark(created.UID, reconcile.Created, "")
 	if !job.IsTracked(created) {
 		s.warnOnce(job.ReasonMissingFinalizer, job.MessageMissingFinalizer)
 	}

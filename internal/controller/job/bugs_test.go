@@ -407,7 +407,7 @@ func TestFinalizerIsRemovedOnceWhenThePodWatchLags(t *testing.T) {
 		s.t.Errorf("two pods have lost their finalizers in %d requests: %v", n, s.cluster.Requests())
 	}
 	s.Pass(time.Minute)
-	if n := len(s.c.freed.Keys()); n != 0 {
+	if n := s.c.freed.Len(); n != 0 {
 		s.t.Errorf("%d pods are never forgotten", n)
 	}
 	s.CheckInvariants()

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/tools/cache"
@@ -95,7 +96,7 @@ type Controller struct {
 	ttl     *reconcile.TTL[*batchv1.Job]
 	states  reconcile.States[types.UID, jobState] // of unfinished Jobs
 	deleted *informers.DeletedJobs
-	freed   reconcile.States[types.UID, struct{}] // pods whose finalizer removal the cache does not show yet
+	freed   reconcile.Overlay[*corev1.Pod] // of finished Jobs, with the mark untracked
 }
 
 // New returns a controller that reads from caches and writes through client. The caller must start caches.

@@ -65,49 +65,24 @@ func ownerKey(namespace string, o job.WorkloadOwner) string {
 	return namespace + "/" + o.APIGroup + "/" + o.Kind + "/" + o.Name
 }
 
-// of returns a Job's cached groups, overlaid with written. It drops from written what the caches have caught up with.
-func (g *jobGroups) of(j *batchv1.Job, written *job.Grouping) (job.Grouping, error) {
+// of returns a Job's cached groups, with the controller's own writes.
+func (g *jobGroups) of(j *batchv1.Job, state *jobState) (job.Grouping, error) {
 	var all job.Grouping
 	seen := informers.SeenVersion(g.workloads, j.Namespace)
-	written.Workloads = slices.DeleteFunc(written.Workloads, func(w *schedulingv1beta1.Workload) bool { return informers.IsKnown(w, seen) })
-	seen = informers.SeenVersion(g.podGroups, j.Namespace)
-	written.PodGroups = slices.DeleteFunc(written.PodGroups, func(p *schedulingv1beta1.PodGroup) bool { return informers.IsKnown(p, seen) })
-	workloads, err := g.workloads.ByIndex(workloadsByOwner, ownerKey(j.Namespace, job.WorkloadOwnerOf(j)))
+	cached, err := g.workloads.ByIndex(workloadsByOwner, ownerKey(j.Namespace, job.WorkloadOwnerOf(j)))
 	if err != nil {
 		return all, fmt.Errorf("reading the Workloads of Job %s from the cache: %w", reconcile.KeyOf(j), err)
 	}
-	podGroups, err := g.podGroups.ByIndex(podGroupsByOwner, string(j.UID))
+	all.Workloads, _ = state.workloads.Merge(reconcile.Typed[*schedulingv1beta1.Workload](cached), seen)
+	slices.SortFunc(all.Workloads, func(a, b *schedulingv1beta1.Workload) int { return strings.Compare(a.Name, b.Name) })
+
+	seen = informers.SeenVersion(g.podGroups, j.Namespace)
+	cached, err = g.podGroups.ByIndex(podGroupsByOwner, string(j.UID))
 	if err != nil {
 		return all, fmt.Errorf("reading the PodGroups of Job %s from the cache: %w", reconcile.KeyOf(j), err)
 	}
-	for _, o := range workloads {
-		all.Workloads = append(all.Workloads, o.(*schedulingv1beta1.Workload))
-	}
-	for _, o := range podGroups {
-		all.PodGroups = append(all.PodGroups, o.(*schedulingv1beta1.PodGroup))
-	}
-	for _, w := range written.Workloads {
-		all.Workloads = withNewer(all.Workloads, w)
-	}
-	for _, p := range written.PodGroups {
-		all.PodGroups = withNewer(all.PodGroups, p)
-	}
-	slices.SortFunc(all.Workloads, func(a, b *schedulingv1beta1.Workload) int { return strings.Compare(a.Name, b.Name) })
+	all.PodGroups, _ = state.podGroups.Merge(reconcile.Typed[*schedulingv1beta1.PodGroup](cached), seen)
 	return all, nil
-}
-
-// withNewer adds object to list, replacing an older version of it.
-func withNewer[T metav1.Object](list []T, object T) []T {
-	for i, have := range list {
-		if have.GetUID() != object.GetUID() {
-			continue
-		}
-		if !reconcile.IsAsNew(have, object) {
-			list[i] = object
-		}
-		return list
-	}
-	return append(list, object)
 }
 
 // group reconciles the Job's Workload and PodGroup and sets s.podGroup.
@@ -118,7 +93,7 @@ func (s *jobSync) group(ctx context.Context) error {
 	}
 	isNew := job.IsNew(s.job, s.state.tracker.Len())
 	for range maxRounds {
-		have, err := s.c.groups.of(s.job, &s.state.groups)
+		have, err := s.c.groups.of(s.job, s.state)
 		if err != nil {
 			return err
 		}
@@ -185,10 +160,10 @@ func (s *jobSync) takeGroupStep(ctx context.Context, step job.GroupStep) (wrote 
 		s.event(corev1.EventTypeNormal, job.ReasonPodGroupCreated, job.MessagePodGroupCreated, podGroup.Name, s.job.Name)
 	}
 	if workload != nil {
-		s.state.groups.Workloads = []*schedulingv1beta1.Workload{workload}
+		s.state.workloads.RecordWrite(workload)
 	}
 	if podGroup != nil {
-		s.state.groups.PodGroups = []*schedulingv1beta1.PodGroup{podGroup}
+		s.state.podGroups.RecordWrite(podGroup)
 	}
 	return true, nil
 }

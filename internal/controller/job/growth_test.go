@@ -92,7 +92,7 @@ func TestPodsThatTheWatchDeliversFirstAreForgotten(t *testing.T) {
 		s.finishAll(0)
 		s.Pass(2 * time.Second)
 	}
-	if n := len(s.state().created); n > 0 {
+	if n := s.state().pods.Len(); n > 0 {
 		t.Errorf("the add events of %d pods are still expected", n)
 	}
 }

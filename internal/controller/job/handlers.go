@@ -137,7 +137,7 @@ func (c *Controller) podAdded(p *corev1.Pod) {
 	switch state := c.states.Get(ref.UID); {
 	case p.DeletionTimestamp != nil || podstate.IsFinished(p):
 		wake = promptly
-	case state != nil && state.expected(p.UID):
+	case state != nil && state.pods.Unmark(p.UID, reconcile.Created):
 		wake = never
 	}
 	c.wake(p, wake)
@@ -152,7 +152,7 @@ func (c *Controller) podUpdated(before, after *corev1.Pod) {
 		c.cfg.Gate.PodExited(after)
 	}
 	if !job.IsTracked(after) {
-		c.freed.Delete(after.UID)
+		c.freed.Unmark(after.UID, untracked)
 	}
 	oldRef, ref := metav1.GetControllerOfNoCopy(before), metav1.GetControllerOfNoCopy(after)
 	if oldRef != nil && (ref == nil || oldRef.UID != ref.UID) {
@@ -182,7 +182,7 @@ func (c *Controller) podUpdated(before, after *corev1.Pod) {
 func (c *Controller) podDeleted(p *corev1.Pod) {
 	countTracked(p, nil)
 	c.cfg.Gate.PodExited(p)
-	c.freed.Delete(p.UID)
+	c.freed.Unmark(p.UID, untracked)
 	ref := metav1.GetControllerOfNoCopy(p)
 	if ref == nil {
 		for _, j := range c.claimants(p) {

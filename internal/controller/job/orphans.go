@@ -56,7 +56,7 @@ func (c *Controller) syncOrphans(ctx context.Context, key string) error {
 
 // freeOrphan removes the tracking finalizer unless a Job will still count p.
 func (c *Controller) freeOrphan(ctx context.Context, p *corev1.Pod) error {
-	if !job.IsTracked(p) || c.freed.Get(p.UID) != nil {
+	if !job.IsTracked(p) || c.freed.Has(p.UID, untracked) {
 		return nil
 	}
 	owner := c.controllingJob(p)
@@ -113,11 +113,14 @@ func (c *Controller) confirmOwnerDeleted(ctx context.Context, p *corev1.Pod) (bo
 	return false, fmt.Errorf("releasing pod %s: %w", reconcile.KeyOf(p), errOwnerNotCached)
 }
 
+// untracked marks a pod whose tracking finalizer was removed.
+const untracked reconcile.Mark = "untracked"
+
 // noteFreed prevents a second finalizer removal while the pod cache lags behind the Job cache.
 func (c *Controller) noteFreed(namespace string, pod job.PodKey) {
-	c.freed.Ensure(pod.UID, nil)
+	c.freed.Mark(pod.UID, untracked, "")
 	o, exists, err := c.pods.GetByKey(namespace + "/" + pod.Name)
 	if err != nil || !exists || o.(*corev1.Pod).UID != pod.UID || !job.IsTracked(o.(*corev1.Pod)) {
-		c.freed.Delete(pod.UID) // the watch event came before the response
+		c.freed.Unmark(pod.UID, untracked) // the watch event came before the response
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
+	schedulingv1beta1 "k8s.io/api/scheduling/v1beta1"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/drover-dev/drover/internal/controller/reconcile"
@@ -16,18 +17,19 @@ import (
 
 // jobState is what the controller remembers about an unfinished Job between syncs. It is rebuilt after a restart.
 type jobState struct {
-	overlay reconcile.Overlay[*batchv1.Job]
+	overlay   reconcile.Overlay[*batchv1.Job]
+	pods      reconcile.Overlay[*corev1.Pod] // only the mark Created, which the handlers need; the tracker has the pods
+	workloads reconcile.Overlay[*schedulingv1beta1.Workload]
+	podGroups reconcile.Overlay[*schedulingv1beta1.PodGroup]
 
 	mu      sync.Mutex
-	pending []podChange        // pod events since the last sync, oldest first
-	latest  map[types.UID]int  // of each pod, the position of its last event in pending
-	closing bool               // a worker is writing the terminal status and removing the pods' finalizers
-	created map[types.UID]bool // created pods whose add event has not arrived
+	pending []podChange       // pod events since the last sync, oldest first
+	latest  map[types.UID]int // of each pod, the position of its last event in pending
+	closing bool              // a worker is writing the terminal status and removing the pods' finalizers
 
 	// The remaining fields belong to the worker that syncs the Job.
 
 	tracker    *job.PodTracker
-	groups     job.Grouping            // own writes that the caches may not have yet
 	unresolved map[string]job.Creation // creates with an unknown outcome, by pod name
 
 	lastWrite  time.Time // of the status
@@ -82,40 +84,6 @@ func (s *jobState) isClosing() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.closing
-}
-
-// expect records a created pod, whose add event needs no sync.
-func (s *jobState) expect(uid types.UID) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.created == nil {
-		s.created = map[types.UID]bool{}
-	}
-	s.created[uid] = true
-}
-
-// expected reports whether expect was called for the pod, and forgets it.
-func (s *jobState) expected(uid types.UID) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	known := s.created[uid]
-	if delete(s.created, uid); len(s.created) == 0 {
-		s.created = nil // an empty map keeps its buckets
-	}
-	return known
-}
-
-// expectOnly forgets all created pods but these. An add event that arrives before the create's response leaves an entry behind.
-func (s *jobState) expectOnly(unseen []*corev1.Pod) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if len(s.created) <= len(unseen) {
-		return
-	}
-	s.created = make(map[types.UID]bool, len(unseen))
-	for _, p := range unseen {
-		s.created[p.UID] = true
-	}
 }
 
 // catchUp applies the pending pod events to the tracker.

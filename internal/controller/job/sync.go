@@ -219,7 +219,8 @@ func (s *jobSync) arm() {
 // dropUnseen forgets created pods that were deleted before the watch delivered them.
 func (s *jobSync) dropUnseen() {
 	unseen := s.state.tracker.Unseen()
-	if s.state.expectOnly(unseen); len(unseen) == 0 {
+	s.state.pods.KeepMarks(unseen, reconcile.Created) // an add event that arrives before the create's response leaves its mark behind
+	if len(unseen) == 0 {
 		return
 	}
 	seen := informers.SeenVersion(s.c.pods, s.job.Namespace)

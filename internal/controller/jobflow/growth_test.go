@@ -34,9 +34,10 @@ func TestRemovedStepsAreForgotten(t *testing.T) {
 		w.flow = w.flow.DeepCopy()
 		w.flow.ResourceVersion, w.flow.Generation, w.flow.Spec.Flows = w.next(), w.flow.Generation+1, []flow.Flow{{Name: name}}
 		w.deliverFlow()
+		w.deliverJobs()
 		reconciletest.Must(t, w.sync())
 	}
-	if n := len(w.c.states.Get(w.flow.UID).created); n != 1 || len(w.created) != 10 {
+	if n := w.c.states.Get(w.flow.UID).jobs.Len(); n != 1 || len(w.created) != 10 {
 		t.Errorf("%d of %d created Jobs are remembered, want 1 of 10", n, len(w.created))
 	}
 }

@@ -4,11 +4,8 @@ package jobflow
 
 import (
 	"maps"
-	"slices"
 	"sync"
 	"time"
-
-	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/apis/volcano/flow"
@@ -21,6 +18,7 @@ import (
 // is rebuilt from the API server.
 type flowState struct {
 	flow reconcile.Overlay[*flow.JobFlow]
+	jobs reconcile.Overlay[*batch.Job]
 
 	mu           sync.Mutex
 	gone         map[string]*batch.Job // deleted Jobs by name, until the stored status includes their last state
@@ -28,33 +26,25 @@ type flowState struct {
 
 	// Only the worker that syncs the JobFlow uses the remaining fields.
 
-	created map[string]*batch.Job // by name: Jobs that the cache may not hold yet
 	cached  map[string]*batch.Job // by name: the flow's Jobs as last read from the cache
-	deleted map[string]types.UID  // by name: the Job that the controller has last deleted
 	emitted map[jobflow.Event]bool
 
 	generation int64 // of the JobFlow at the last sync
 }
 
 func newFlowState() *flowState {
-	return &flowState{
-		gone: map[string]*batch.Job{}, created: map[string]*batch.Job{}, cached: map[string]*batch.Job{},
-		deleted: map[string]types.UID{}, emitted: map[jobflow.Event]bool{},
-	}
+	return &flowState{gone: map[string]*batch.Job{}, cached: map[string]*batch.Job{}, emitted: map[jobflow.Event]bool{}}
 }
 
 // maxEmitted limits the remembered events. The message of a rejection can differ on every retry.
 const maxEmitted = 256
 
-// follow drops the state that only an edit makes obsolete: that of steps which f no longer has.
+// follow drops the state that only an edit makes obsolete: the backoff of steps, which f may no longer have.
 func (s *flowState) follow(f *flow.JobFlow) {
 	if s.generation == f.Generation {
 		return
 	}
 	s.generation = f.Generation
-	maps.DeleteFunc(s.created, func(name string, _ *batch.Job) bool {
-		return !slices.ContainsFunc(f.Spec.Flows, func(step flow.Flow) bool { return jobflow.JobName(f.Name, step.Name) == name })
-	})
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.replacements = backoff.Replacements{}

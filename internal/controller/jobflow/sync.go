@@ -131,6 +131,8 @@ func (s *flowSync) observe(results map[jobflow.PodProbe]bool) (jobflow.Observed,
 	o := jobflow.Observed{
 		Flow: s.flow, Templates: map[string]*flow.JobTemplate{}, Jobs: map[string]*batch.Job{}, Gone: s.state.goneJobs(), ProbeResults: results, Now: c.clock.Now(),
 	}
+	seen := informers.SeenVersion(c.jobs, namespace)
+	var jobs []*batch.Job
 	for i := range s.flow.Spec.Flows {
 		name := s.flow.Spec.Flows[i].Name
 		found, exists, err := c.templates.GetByKey(namespace + "/" + name)
@@ -146,10 +148,16 @@ func (s *flowSync) observe(results map[jobflow.PodProbe]bool) (jobflow.Observed,
 			return o, err
 		}
 		if j != nil {
-			o.Jobs[job] = j
+			jobs = append(jobs, j)
 		}
 	}
+	jobs, _ = s.state.jobs.Merge(jobs, seen) // the delete handler reports a lost Job
+	for _, j := range jobs {
+		o.Jobs[j.Name] = j
+	}
 	maps.DeleteFunc(s.state.cached, func(name string, _ *batch.Job) bool { return o.Jobs[name] == nil }) // of removed steps
+	s.state.jobs.KeepMarks(jobs, reconcile.Deleted)
+	maps.DeleteFunc(o.Jobs, func(_ string, j *batch.Job) bool { return s.state.jobs.Has(j.UID, reconcile.Deleted) })
 	for _, name := range jobflow.ProbedJobs(s.flow) {
 		j := o.Jobs[name]
 		if j == nil || j.Status.State.Phase != batch.Running {
@@ -169,9 +177,8 @@ func (s *flowSync) observe(results map[jobflow.PodProbe]bool) (jobflow.Observed,
 	return o, nil
 }
 
-// job returns the newest known version of a Job, or nil. gone is the Job of that name that the delete handler reported, if any.
+// job returns the cached version of a Job, or nil. gone is the Job of that name that the delete handler reported, if any.
 func (s *flowSync) job(name string, gone *batch.Job) (*batch.Job, error) {
-	seen := informers.SeenVersion(s.c.jobs, s.flow.Namespace)
 	found, exists, err := s.c.jobs.GetByKey(s.flow.Namespace + "/" + name)
 	if err != nil {
 		return nil, fmt.Errorf("reading Job %q from the cache: %w", name, err)
@@ -189,16 +196,6 @@ func (s *flowSync) job(name string, gone *batch.Job) (*batch.Job, error) {
 		delete(s.state.cached, name)
 	default:
 		j = last
-	}
-	if known := s.state.created[name]; known != nil {
-		if j != nil && reconcile.IsAsNew(j, known) || informers.IsKnown(known, seen) {
-			delete(s.state.created, name) // the cache has caught up
-		} else {
-			j = known
-		}
-	}
-	if j != nil && s.state.deleted[name] == j.UID {
-		return nil, nil
 	}
 	return j, nil
 }
@@ -219,7 +216,7 @@ func (s *flowSync) execute(ctx context.Context, o jobflow.Observed, plan jobflow
 		switch err := s.c.api.DeleteJob(ctx, s.flow.Namespace, d); {
 		case err == nil, reconcile.IsGone(err):
 			s.c.log.Debug("Deleted Job", "jobFlow", s.key, "job", s.flow.Namespace+"/"+d.Name)
-			s.state.deleted[d.Name] = d.UID
+			s.state.jobs.Mark(d.UID, reconcile.Deleted, "")
 		default:
 			return fmt.Errorf("deleting Job %q: %w", d.Name, err)
 		}
@@ -246,7 +243,7 @@ func (s *flowSync) create(ctx context.Context, j *batch.Job) error {
 		}
 		return fmt.Errorf("creating Job %q: %w", j.Name, err)
 	}
-	s.state.created[j.Name] = created
+	s.state.jobs.RecordWrite(created)
 	return nil
 }
 

@@ -8,8 +8,6 @@ import (
 	"fmt"
 	"log/slog"
 
-	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/utils/clock"
 
@@ -37,8 +35,8 @@ type Controller struct {
 }
 
 type queueState struct {
-	overlay reconcile.Overlay[*scheduling.Queue]
-	deleted sets.Set[types.UID] // Commands that are still in the cache; used only by the queue's sync
+	overlay  reconcile.Overlay[*scheduling.Queue]
+	commands reconcile.Overlay[*bus.Command]
 }
 
 // New returns a Controller. The caller starts kubeCaches, which is nil if Volcano's scheduler writes status.allocated.

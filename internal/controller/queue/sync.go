@@ -9,8 +9,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/drover-dev/drover/internal/apis/volcano/bus"
 	"github.com/drover-dev/drover/internal/apis/volcano/scheduling"
@@ -131,17 +129,7 @@ func (c *Controller) applyStatus(ctx context.Context, q *scheduling.Queue, state
 // pendingCommands returns the Commands for a queue that the controller has not deleted.
 func (c *Controller) pendingCommands(name string, state *queueState) []*bus.Command {
 	found, _ := c.commands.ByIndex(informers.CommandsOn, name) // the index always exists
-	var pending []*bus.Command
-	deleted := sets.New[types.UID]()
-	for _, o := range found {
-		if cmd := o.(*bus.Command); state.deleted.Has(cmd.UID) {
-			deleted.Insert(cmd.UID)
-		} else {
-			pending = append(pending, cmd)
-		}
-	}
-	state.deleted = deleted
-	return pending
+	return state.commands.Undeleted(reconcile.Typed[*bus.Command](found))
 }
 
 // discardCommands deletes Commands that had no effect on the cached queue, which is nil if there is none. They are kept if
@@ -165,7 +153,7 @@ func (c *Controller) deleteCommands(ctx context.Context, state *queueState, comm
 		if err := c.api.DeleteCommand(ctx, cmd); err != nil && !reconcile.IsGone(err) {
 			return fmt.Errorf("deleting Command %q: %w", cmd.Name, err)
 		}
-		state.deleted.Insert(cmd.UID)
+		state.commands.Mark(cmd.UID, reconcile.Deleted, "")
 	}
 	return nil
 }

@@ -68,3 +68,12 @@ func withLast[T any](o any, f func(T)) {
 		f(object)
 	}
 }
+
+// Typed returns the objects of a cache as their type.
+func Typed[T any](objects []any) []T {
+	typed := make([]T, len(objects))
+	for i, o := range objects {
+		typed[i] = o.(T)
+	}
+	return typed
+}

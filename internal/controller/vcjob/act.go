@@ -47,7 +47,7 @@ func (s *jobSync) execute(ctx context.Context, o vcjob.Observed, plan vcjob.Plan
 		if err := s.c.api.DeleteCommand(ctx, cmd); err != nil && !reconcile.IsGone(err) {
 			return false, fmt.Errorf("deleting Command %q: %w", cmd.Name, err)
 		}
-		s.state.handled[cmd.UID] = true
+		s.state.commands.Mark(cmd.UID, reconcile.Deleted, "")
 		again = true
 	}
 	if plan.ActedOnGroup {
@@ -60,8 +60,10 @@ func (s *jobSync) execute(ctx context.Context, o vcjob.Observed, plan vcjob.Plan
 		if err := s.c.api.DeleteGroup(ctx, g); err != nil && !reconcile.IsGone(err) {
 			return false, fmt.Errorf("deleting PodGroup %q: %w", g.Name, err)
 		}
-		s.state.groupGone, s.state.hadGroup = g.UID, false
+		s.state.hadGroup = false
 		s.state.group.Reset()
+		s.state.group.KeepMarks(nil, reconcile.Deleted) // of its predecessor
+		s.state.group.Mark(g.UID, reconcile.Deleted, "")
 		again = true
 	}
 	if plan.DropObjects {
@@ -105,7 +107,7 @@ func (s *jobSync) forgetEvictions(o vcjob.Observed, plan vcjob.Plan) {
 	}
 	status := &s.job.Status
 	there := map[string]bool{}
-	for _, p := range s.state.created {
+	for _, p := range s.state.podWrites.Recorded() {
 		there[p.Name] = true
 	}
 	for _, p := range o.Pods {
@@ -239,7 +241,7 @@ func (s *jobSync) writeGroup(ctx context.Context, before, g *scheduling.PodGroup
 		created, err := s.c.api.CreateGroup(ctx, g)
 		if apierrors.IsAlreadyExists(err) {
 			created, err = s.c.api.Group(ctx, g.Namespace, g.Name)
-			if err == nil && (created.UID == s.state.groupGone || !metav1.IsControlledBy(created, s.job)) {
+			if err == nil && (s.state.group.Has(created.UID, reconcile.Deleted) || !metav1.IsControlledBy(created, s.job)) {
 				return false, fmt.Errorf("%w: the previous PodGroup %q still exists", errBlocked, g.Name)
 			}
 		}

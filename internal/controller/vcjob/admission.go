@@ -75,8 +75,8 @@ func (s *jobSync) claim(g *scheduling.PodGroup, creations []vcjob.Creation) bool
 
 // unclaimMissing releases the claims of the pods that certainly were not created.
 func (s *jobSync) unclaimMissing(creations []vcjob.Creation) {
-	created := make(map[string]bool, len(s.state.created))
-	for _, p := range s.state.created {
+	created := map[string]bool{}
+	for _, p := range s.state.podWrites.Recorded() {
 		created[p.Name] = true
 	}
 	var names []string

@@ -65,7 +65,9 @@ func (c *Controller) podAdded(p *corev1.Pod) {
 	if key == "" {
 		return
 	}
-	if state := c.states.Get(id); state != nil && state.expected(p.UID) && p.DeletionTimestamp == nil && p.Status.Phase == corev1.PodPending {
+	state := c.states.Get(id)
+	expected := state != nil && state.podWrites.Unmark(p.UID, reconcile.Created)
+	if expected && p.DeletionTimestamp == nil && p.Status.Phase == corev1.PodPending {
 		return
 	}
 	c.wake(key, id)

@@ -38,7 +38,8 @@ func (s *jobSync) observe() (vcjob.Observed, error) {
 		}
 	}
 	o := vcjob.Observed{
-		Job: s.job, Pods: pods, Gone: slices.Clone(s.state.gone), Group: s.group(), Native: s.native(), GroupUnknownSince: s.state.groupUnknownSince(), Commands: s.state.commandsLeft(commands),
+		Job: s.job, Pods: pods, Gone: slices.Clone(s.state.gone), Commands: s.state.commands.Undeleted(commands),
+		Group: s.group(), Native: s.native(), GroupUnknownSince: s.state.groupUnknownSince(),
 		Prepared: s.state.prepared == s.generation(), Dropped: s.state.dropped, Taken: s.state.takenNames(),
 		Rejection: s.state.rejection, RejectionReason: s.state.rejectionReason, Priorities: s.priorities(), Now: now, Options: c.cfg.Options,
 	}
@@ -78,39 +79,16 @@ func (s *jobSync) pods(now time.Time) ([]*corev1.Pod, error) {
 		return nil, err
 	}
 	s.noteGone(pods, now)
-	present := make(map[types.UID]bool, len(s.state.marked)+len(s.state.deleting))
-	for i, p := range pods {
-		delete(s.state.created, p.UID)
-		if len(s.state.marked)+len(s.state.deleting) > 0 {
-			present[p.UID] = true
+	pods, lost := s.state.podWrites.Merge(pods, seen)
+	for _, p := range lost {
+		s.state.noteGonePod(p, now)
+		s.unclaim(p.Name)
+	}
+	// After the lost and gone pods are noted, because their marks tell a deletion by the controller from an eviction.
+	s.state.podWrites.KeepMarks(pods, reconcile.Created, reconcile.Deleted, outOfSync)
+	if s.state.podWrites.Len() > 0 {
+		for i, p := range pods {
 			pods[i] = s.state.withOverlay(p, now)
-		}
-	}
-	for id, p := range s.state.created {
-		if informers.IsKnown(p, seen) {
-			delete(s.state.created, id) // gone before it was seen
-			s.state.noteGonePod(p, now)
-			s.unclaim(p.Name)
-			continue
-		}
-		present[id] = true
-		pods = append(pods, s.state.withOverlay(p, now))
-	}
-	s.state.mu.Lock()
-	for id := range s.state.expect { // the add event may have been handled before the create returned
-		if s.state.known[id] == nil && s.state.created[id] == nil {
-			delete(s.state.expect, id)
-		}
-	}
-	s.state.mu.Unlock()
-	for id := range s.state.deleting {
-		if !present[id] {
-			delete(s.state.deleting, id)
-		}
-	}
-	for id := range s.state.marked {
-		if !present[id] {
-			delete(s.state.marked, id)
 		}
 	}
 	return pods, nil
@@ -145,18 +123,21 @@ func (s *jobSync) noteGone(pods []*corev1.Pod, now time.Time) {
 // group returns the cached PodGroup, overlaid with the controller's own writes, or nil.
 func (s *jobSync) group() *scheduling.PodGroup {
 	seen := informers.SeenVersion(s.c.groups, s.job.Namespace)
-	var cached *scheduling.PodGroup
+	var groups []*scheduling.PodGroup
 	for _, name := range []string{vcjob.GroupName(s.job), s.job.Name} { // older Volcano versions use the second name
 		o, exists, err := s.c.groups.GetByKey(s.job.Namespace + "/" + name)
 		if err == nil && exists && metav1.IsControlledBy(o.(*scheduling.PodGroup), s.job) {
-			cached = o.(*scheduling.PodGroup)
-			break
+			groups = append(groups, o.(*scheduling.PodGroup))
 		}
 	}
-	if cached != nil && cached.UID == s.state.groupGone {
-		cached = nil
+	groups, _ = s.state.group.Merge(groups, seen)
+	// The mark outlasts the cache's copy, because writeGroup must recognize that PodGroup for as long as a finalizer keeps it.
+	for _, g := range groups {
+		if !s.state.group.Has(g.UID, reconcile.Deleted) {
+			return g
+		}
 	}
-	return newest(&s.state.group, cached, seen)
+	return nil
 }
 
 // native returns the newest known Kubernetes PodGroup for this version of the Job, or nil.
@@ -166,25 +147,17 @@ func (s *jobSync) native() *schedulingv1beta1.PodGroup {
 	}
 	seen := informers.SeenVersion(s.c.natives, s.job.Namespace)
 	name := vcjob.NativeName(s.job)
-	if own := s.state.native.Newest(nil); own != nil && own.Name != name {
-		s.state.native.Reset()
-	}
-	var cached *schedulingv1beta1.PodGroup
+	var groups []*schedulingv1beta1.PodGroup
 	if o, exists, err := s.c.natives.GetByKey(s.job.Namespace + "/" + name); err == nil && exists {
-		cached = o.(*schedulingv1beta1.PodGroup)
+		groups = append(groups, o.(*schedulingv1beta1.PodGroup))
 	}
-	return newest(&s.state.native, cached, seen)
-}
-
-// newest is Overlay.Newest for an object that may have been deleted: the cache has passed the version seen, yet does not hold it.
-func newest[T reconcile.Object](overlay *reconcile.Overlay[T], cached T, seen string) T {
-	var none T
-	object := overlay.Newest(cached)
-	if cached == none && object != none && informers.IsKnown(object, seen) {
-		overlay.Reset()
-		return none
+	groups, _ = s.state.native.Merge(groups, seen)
+	for _, g := range groups {
+		if g.Name == name { // the overlay can still have that of an earlier version
+			return g
+		}
 	}
-	return object
+	return nil
 }
 
 // generation returns the generation of the spec from which claims and plugin objects derive.

@@ -64,12 +64,8 @@ func (s *jobSync) createOne(ctx context.Context, b *vcjob.Builder, c vcjob.Creat
 		return err
 	}
 	vcjobPodLatency.Observe(float64(s.c.clock.Since(s.job.CreationTimestamp.Time).Milliseconds()))
-	s.state.mu.Lock()
-	s.state.expect[created.UID] = true
-	s.state.mu.Unlock()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.state.created[created.UID] = created
+	s.state.podWrites.Mark(created.UID, reconcile.Created, "")
+	s.state.podWrites.RecordWrite(created)
 	return nil
 }
 
@@ -102,9 +98,7 @@ func (s *jobSync) markOne(ctx context.Context, pod vcjob.PodKey, restart string)
 		s.failDelete(fmt.Errorf("marking pod %q: %w", pod.Name, err))
 		return false
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.state.marked[pod.UID] = restart
+	s.state.podWrites.Mark(pod.UID, outOfSync, restart)
 	return true
 }
 
@@ -119,9 +113,7 @@ func (s *jobSync) delete(ctx context.Context, deletions []vcjob.Deletion) bool {
 			s.failDelete(fmt.Errorf("deleting pod %q: %w", d.Pod.Name, err))
 			return
 		}
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.state.deleting[d.Pod.UID] = true
+		s.state.podWrites.Mark(d.Pod.UID, reconcile.Deleted, "")
 	})
 	return len(deletions) > 0
 }

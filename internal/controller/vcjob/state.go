@@ -19,17 +19,21 @@ import (
 	"github.com/drover-dev/drover/internal/core/vcjob"
 )
 
+// outOfSync marks a pod that got the annotation batch.OutOfSyncKey. Its value is that of vcjob.RestartKey.
+const outOfSync reconcile.Mark = "outOfSync"
+
 // jobState is what the controller remembers about one Job between syncs. After a restart it is rebuilt from the API server, except for
 // backoff and the most recent pod deletions; see vcjob.Lost.
 type jobState struct {
-	job    reconcile.Overlay[*batch.Job]
-	group  reconcile.Overlay[*scheduling.PodGroup]
-	native reconcile.Overlay[*schedulingv1beta1.PodGroup]
+	job       reconcile.Overlay[*batch.Job]
+	group     reconcile.Overlay[*scheduling.PodGroup]
+	native    reconcile.Overlay[*schedulingv1beta1.PodGroup]
+	podWrites reconcile.Overlay[*corev1.Pod] // created pods, and the marks Created, Deleted and outOfSync
+	commands  reconcile.Overlay[*bus.Command]
 
 	mu           sync.Mutex
-	cleanedUp    string             // resource version at which the Job was finished and cleaned up, or ""
-	unknownSince time.Time          // when the PodGroup was seen to become Unknown
-	expect       map[types.UID]bool // created pods whose add event is outstanding
+	cleanedUp    string    // resource version at which the Job was finished and cleaned up, or ""
+	unknownSince time.Time // when the PodGroup was seen to become Unknown
 	lastSync     time.Time
 	pods         int // number of pods at lastSync
 
@@ -42,19 +46,12 @@ type jobState struct {
 	mayBeDeleted  bool
 	hadGroup      bool // at the last decision, and the controller has not deleted it since
 	statusUnknown bool // the response to a status write was lost, so the Job must be read again
-	// The controller's own pod writes, until the cache shows them.
-	created  map[types.UID]*corev1.Pod
-	marked   map[types.UID]string // with the value of vcjob.RestartKey
-	deleting map[types.UID]bool
 	// unresolved holds the names of pods whose create response was lost.
 	unresolved map[string]bool
 	taken      map[string]string // pod names that other owners use, with those pods' resource versions
 
 	// The "namespace/name" of the PodGroup that is proposed to admission, and of that for which pods were claimed.
 	proposed, claimedFor string
-
-	groupGone types.UID          // that we have deleted
-	handled   map[types.UID]bool // Commands that we have deleted
 
 	prepared        string // the generation for which claims and plugin objects were created
 	dropped         bool   // the plugins' objects are gone
@@ -71,8 +68,7 @@ type jobState struct {
 
 func newJobState() *jobState {
 	return &jobState{
-		expect: map[types.UID]bool{}, known: map[types.UID]*corev1.Pod{}, created: map[types.UID]*corev1.Pod{}, marked: map[types.UID]string{}, deleting: map[types.UID]bool{},
-		unresolved: map[string]bool{}, taken: map[string]string{}, handled: map[types.UID]bool{}, emitted: map[string]bool{},
+		known: map[types.UID]*corev1.Pod{}, unresolved: map[string]bool{}, taken: map[string]string{}, emitted: map[string]bool{},
 	}
 }
 
@@ -115,9 +111,11 @@ func (s *jobState) noteGone(g vcjob.Gone) {
 // noteGonePod records that a pod has disappeared. That is an eviction unless the controller deleted it.
 func (s *jobState) noteGonePod(p *corev1.Pod, now time.Time) {
 	s.replacements.Observe(p.Name, p.CreationTimestamp.Time, now)
-	_, marked := s.marked[p.UID]
-	s.mayBeDeleted = s.mayBeDeleted || !s.deleting[p.UID]
-	if g, ok := vcjob.GoneFrom(p, now); ok && !marked && !s.deleting[p.UID] {
+	if s.podWrites.Has(p.UID, reconcile.Deleted) {
+		return
+	}
+	s.mayBeDeleted = true
+	if g, ok := vcjob.GoneFrom(p, now); ok && !s.podWrites.Has(p.UID, outOfSync) {
 		s.noteGone(g)
 	}
 }
@@ -135,14 +133,6 @@ func (s *jobState) setCleanedUp(version string) {
 	s.cleanedUp = version
 }
 
-func (s *jobState) expected(id types.UID) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	known := s.expect[id]
-	delete(s.expect, id)
-	return known
-}
-
 // groupUnknownSince returns when the PodGroup became Unknown; zero if it did not, or if that was handled.
 func (s *jobState) groupUnknownSince() time.Time {
 	s.mu.Lock()
@@ -152,13 +142,11 @@ func (s *jobState) groupUnknownSince() time.Time {
 
 // withOverlay returns p as our own writes have left it.
 func (s *jobState) withOverlay(p *corev1.Pod, now time.Time) *corev1.Pod {
-	restart, marked := s.marked[p.UID]
-	_, shown := p.Annotations[batch.OutOfSyncKey]
-	deleting := s.deleting[p.UID] && p.DeletionTimestamp == nil
-	if shown {
-		delete(s.marked, p.UID)
-		marked = false
+	if _, shown := p.Annotations[batch.OutOfSyncKey]; shown {
+		s.podWrites.Unmark(p.UID, outOfSync)
 	}
+	restart, marked := s.podWrites.Value(p.UID, outOfSync)
+	deleting := p.DeletionTimestamp == nil && s.podWrites.Has(p.UID, reconcile.Deleted)
 	if !marked && !deleting {
 		return p
 	}
@@ -176,23 +164,4 @@ func (s *jobState) withOverlay(p *corev1.Pod, now time.Time) *corev1.Pod {
 		p.DeletionTimestamp = &metav1.Time{Time: now}
 	}
 	return p
-}
-
-// commandsLeft returns the cached Commands that the controller has not deleted yet.
-func (s *jobState) commandsLeft(all []any) []*bus.Command {
-	var left []*bus.Command
-	seen := make(map[types.UID]bool, len(all))
-	for _, o := range all {
-		c := o.(*bus.Command)
-		seen[c.UID] = true
-		if !s.handled[c.UID] {
-			left = append(left, c)
-		}
-	}
-	for id := range s.handled {
-		if !seen[id] {
-			delete(s.handled, id)
-		}
-	}
-	return left
 }

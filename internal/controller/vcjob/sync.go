@@ -15,6 +15,7 @@ import (
 	"k8s.io/client-go/tools/cache"
 
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
+	"github.com/drover-dev/drover/internal/apis/volcano/bus"
 	"github.com/drover-dev/drover/internal/controller/informers"
 	"github.com/drover-dev/drover/internal/controller/reconcile"
 	"github.com/drover-dev/drover/internal/core/vcjob"
@@ -89,8 +90,7 @@ func (c *Controller) dropCommands(ctx context.Context, key string) error {
 	if _, err := c.api.Job(ctx, namespace, name); !apierrors.IsNotFound(err) {
 		return err // if the Job exists, its add event follows
 	}
-	var none jobState
-	for _, cmd := range none.commandsLeft(commands) {
+	for _, cmd := range commands {
 		if err := c.api.DeleteCommand(ctx, cmd); err != nil && !reconcile.IsGone(err) {
 			return fmt.Errorf("deleting Command %q for a Job that does not exist: %w", cmd.Name, err)
 		}
@@ -98,12 +98,12 @@ func (c *Controller) dropCommands(ctx context.Context, key string) error {
 	return nil
 }
 
-func (c *Controller) commandsOf(key string) ([]any, error) {
+func (c *Controller) commandsOf(key string) ([]*bus.Command, error) {
 	found, err := c.commands.ByIndex(informers.CommandsFor, key)
 	if err != nil {
 		return nil, fmt.Errorf("reading Commands from the cache: %w", err)
 	}
-	return found, nil
+	return reconcile.Typed[*bus.Command](found), nil
 }
 
 // jobSync is one sync of one Job.
@@ -218,7 +218,7 @@ func (s *jobSync) adopt(j *batch.Job) {
 // found records an existing pod that has the name of one of the Job's pods.
 func (s *jobSync) found(p *corev1.Pod) {
 	if metav1.IsControlledBy(p, s.job) {
-		s.state.created[p.UID] = p
+		s.state.podWrites.RecordRead(p)
 	} else {
 		s.state.taken[p.Name] = p.ResourceVersion
 		s.unclaim(p.Name)

@@ -76,7 +76,7 @@ type Notifier struct {
 	problems map[string]string // the text of each ClusterProblem, or "" if it has ended
 
 	// Used only by Run's goroutine.
-	histories   *informers.DroverCache[*v1alpha1.CronJobHistory]
+	histories   *informers.Optional[*v1alpha1.CronJobHistory]
 	settings    Settings
 	origin      origin
 	loaded      string // the content of File, or the error of reading it

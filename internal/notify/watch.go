@@ -6,12 +6,10 @@ import (
 	"context"
 	"errors"
 	"sync"
-	"sync/atomic"
 
+	batchv1 "k8s.io/api/batch/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	batchinformers "k8s.io/client-go/informers/batch/v1"
 	"k8s.io/client-go/tools/cache"
 
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
@@ -19,7 +17,6 @@ import (
 	"github.com/drover-dev/drover/internal/controller/informers"
 	"github.com/drover-dev/drover/internal/controller/reconcile"
 	"github.com/drover-dev/drover/internal/kubeclient/droverclient"
-	"github.com/drover-dev/drover/internal/kubeclient/volcano/client"
 )
 
 // change is a version of a workload. Versions are queued, not keys: a Job with a TTL of 0 is gone before a key would be read.
@@ -30,34 +27,29 @@ type change struct {
 
 // watch starts the informers in running. A resource that is not installed or not readable is skipped until it is.
 func (n *Notifier) watch(ctx context.Context, running *sync.WaitGroup) (settled []cache.InformerSynced, err error) {
-	namespaces := n.cfg.Namespaces
-	if len(namespaces) == 0 {
-		namespaces = []string{metav1.NamespaceAll}
+	sources := []informers.Source{
+		informers.SourceOf[*batchv1.JobList]("jobs", n.kube.BatchV1().Jobs),
+		informers.SourceOf[*batchv1.CronJobList]("cronjobs", n.kube.BatchV1().CronJobs),
 	}
-	var all []cache.SharedIndexInformer
-	for _, namespace := range namespaces {
-		all = append(all, batchinformers.NewJobInformer(n.kube, namespace, 0, nil), batchinformers.NewCronJobInformer(n.kube, namespace, 0, nil))
-		if n.vc != nil {
-			all = append(all, client.NewInformer(n.vc.Jobs(namespace), &batch.Job{}, 0, nil),
-				client.NewInformer(n.vc.CronJobs(namespace), &batch.CronJob{}, 0, nil), client.NewInformer(n.vc.JobFlows(namespace), &flow.JobFlow{}, 0, nil))
-		}
+	if n.vc != nil {
+		sources = append(sources,
+			informers.SourceOf[*batch.JobList]("jobs.batch.volcano.sh", n.vc.Jobs),
+			informers.SourceOf[*batch.CronJobList]("cronjobs.batch.volcano.sh", n.vc.CronJobs),
+			informers.SourceOf[*flow.JobFlowList]("jobflows.flow.volcano.sh", n.vc.JobFlows),
+		)
 	}
-	for _, informer := range all {
-		var skipped atomic.Bool
-		handler, err := informer.AddEventHandler(reconcile.HandlerOf(func(w *workload) { n.push(w, false) }, n.updated, func(w *workload) { n.push(w, true) }))
-		err = errors.Join(err, informer.SetTransform(summarize), informer.SetWatchErrorHandlerWithContext(func(ctx context.Context, r *cache.Reflector, err error) {
-			switch {
-			case !apierrors.IsNotFound(err) && !apierrors.IsForbidden(err):
-				cache.DefaultWatchErrorHandler(ctx, r, err)
-			case !skipped.Swap(true) && apierrors.IsForbidden(err):
-				n.log.Warn("No notifications for a resource until it can be listed and watched", "err", err)
+	handler := reconcile.HandlerOf(func(w *workload) { n.push(w, false) }, n.updated, func(w *workload) { n.push(w, true) })
+	for _, source := range sources {
+		workloads := informers.NewOptional[*workload](source.Streaming(n.kube), n.cfg.Namespaces, func(cause error) {
+			if apierrors.IsForbidden(cause) {
+				n.log.Warn("No notifications for a resource until it can be listed and watched", "err", cause)
 			}
-		}))
-		if err != nil {
+		})
+		if err := errors.Join(workloads.SetTransform(summarize), workloads.Watch(handler)); err != nil {
 			return nil, err
 		}
-		settled = append(settled, func() bool { return skipped.Load() || handler.HasSynced() })
-		running.Go(func() { informers.Follow(ctx, informer) })
+		workloads.Start(ctx, running)
+		settled = append(settled, workloads.Settled)
 	}
 	n.histories = informers.NewDroverCache(droverclient.Histories(n.kube), n.cfg.Namespaces, func(cause error) {
 		if apierrors.IsForbidden(cause) { // the CronJob controller reports a missing CRD

@@ -5,7 +5,6 @@ package query
 import (
 	"context"
 	"slices"
-	"sync/atomic"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/apis/volcano/flow"
+	"github.com/drover-dev/drover/internal/controller/informers"
 	"github.com/drover-dev/drover/internal/core/diagnosis"
 	"github.com/drover-dev/drover/internal/query/workload"
 )
@@ -40,37 +40,41 @@ func (ix *Index) watchCauses(ctx context.Context) (settled []cache.InformerSynce
 	for _, label := range []string{batchv1.JobNameLabel, batch.JobNameKey} {
 		options := metav1.ListOptions{LabelSelector: label, FieldSelector: "status.phase!=" + string(corev1.PodSucceeded)}
 		open := func(namespace string) workload.Client { return workload.Adapt(core.Pods(namespace)) }
-		settled = append(settled, ix.watchCause(ctx, open, options)...)
+		settled = append(settled, ix.watchCause(ctx, "pods", open, options)...)
 	}
 	open := func(namespace string) workload.Client { return workload.Adapt(core.Events(namespace)) }
-	return append(settled, ix.watchCause(ctx, open, metav1.ListOptions{FieldSelector: "type=" + corev1.EventTypeWarning})...)
+	return append(settled, ix.watchCause(ctx, "events", open, metav1.ListOptions{FieldSelector: "type=" + corev1.EventTypeWarning})...)
 }
 
-func (ix *Index) watchCause(ctx context.Context, open func(string) workload.Client, only metav1.ListOptions) (settled []cache.InformerSynced) {
+func (ix *Index) watchCause(
+	ctx context.Context, resource string, open func(string) workload.Client, only metav1.ListOptions,
+) (settled []cache.InformerSynced) {
 	namespaces, _ := ix.allowedScopes(func(namespace string) error {
 		_, err := open(namespace).List(ctx, metav1.ListOptions{Limit: 1})
 		return err
 	})
-	for _, namespace := range namespaces {
-		var failed atomic.Bool
-		informer := cache.NewSharedIndexInformer(listThenWatch{&cache.ListWatch{
-			ListWithContextFunc: func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) {
-				o.LabelSelector, o.FieldSelector = only.LabelSelector, only.FieldSelector
-				list, err := open(namespace).List(ctx, o)
-				failed.Store(err != nil)
-				return list, err
-			},
-			WatchFuncWithContext: func(ctx context.Context, o metav1.ListOptions) (watch.Interface, error) {
-				o.LabelSelector, o.FieldSelector = only.LabelSelector, only.FieldSelector
-				return open(namespace).Watch(ctx, o)
-			},
-		}}, nil, 0, cache.Indexers{bySubject: func(o any) ([]string, error) { return []string{string(o.(*cause).subject)}, nil }})
-		_ = informer.SetTransform(func(o any) (any, error) { return toCause(o), nil }) // fails only for a running informer
-		ix.causes = append(ix.causes, informer.GetIndexer())
-		ix.running.Go(func() { informer.RunWithContext(ctx) })
-		settled = append(settled, func() bool { return informer.HasSynced() || failed.Load() })
+	if len(namespaces) == 0 {
+		return nil
 	}
-	return settled
+	source := informers.Source{
+		Resource:    resource,
+		MaxFailures: 1,
+		List: func(ctx context.Context, namespace string, o metav1.ListOptions) (runtime.Object, error) {
+			o.LabelSelector, o.FieldSelector = only.LabelSelector, only.FieldSelector
+			return open(namespace).List(ctx, o)
+		},
+		Watch: func(ctx context.Context, namespace string, o metav1.ListOptions) (watch.Interface, error) {
+			o.LabelSelector, o.FieldSelector = only.LabelSelector, only.FieldSelector
+			return open(namespace).Watch(ctx, o)
+		},
+	}
+	causes := informers.NewOptional[*cause](source, namespaces, nil)
+	// These fail only for a running informer.
+	_ = causes.SetTransform(func(o any) (any, error) { return toCause(o), nil })
+	_ = causes.AddIndexers(cache.Indexers{bySubject: func(o any) ([]string, error) { return []string{string(o.(*cause).subject)}, nil }})
+	causes.Start(ctx, &ix.running)
+	ix.causes = append(ix.causes, causes.GetIndexer())
+	return []cache.InformerSynced{causes.Settled}
 }
 
 func toCause(object any) any {

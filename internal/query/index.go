@@ -9,13 +9,10 @@ import (
 	"maps"
 	"slices"
 	"sync"
-	"sync/atomic"
-	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/client-go/tools/cache"
 
 	"github.com/drover-dev/drover/internal/apis/drover/v1alpha1"
@@ -25,9 +22,6 @@ import (
 	"github.com/drover-dev/drover/internal/query/workload"
 )
 
-// crdPoll is how often an Index checks whether a missing CRD has been installed.
-const crdPoll = 5 * time.Second
-
 // Index lists runs and schedules. It caches a summary of every workload, and what a diagnosis needs of unsuccessful pods and warnings.
 // It is safe for concurrent use.
 type Index struct {
@@ -35,7 +29,7 @@ type Index struct {
 	watched   []string // nil: all namespaces or, where that is forbidden, the fallback
 	fallback  string
 	caches    []*kindCache
-	histories *informers.DroverCache[*v1alpha1.CronJobHistory]
+	histories *informers.Optional[*v1alpha1.CronJobHistory]
 	causes    causeCaches
 	health    healthCache
 	cancel    context.CancelFunc
@@ -46,8 +40,7 @@ type Index struct {
 type kindCache struct {
 	kind      string
 	namespace string // "": all
-	informer  cache.SharedIndexInformer
-	lastErr   atomic.Pointer[error] // of the last list or watch request
+	informer  *informers.Optional[*entry]
 }
 
 // entry is the cached form of a workload.
@@ -103,14 +96,17 @@ func (ix *Index) start(ctx context.Context) error {
 		} else if err != nil {
 			return fmt.Errorf("listing %s: %w", kind.Plural, err)
 		}
+		source := informers.SourceOf[runtime.Object](kind.Plural, func(namespace string) workload.Client {
+			return workload.Strict(kind.Open(ix.Client, namespace))
+		})
 		for _, namespace := range namespaces {
 			c := &kindCache{kind: kind.Name, namespace: namespace}
-			c.informer = cache.NewSharedIndexInformer(c.listWatch(kind.Open(ix.Client, namespace)), nil, 0, nil)
+			c.informer = informers.NewOptional[*entry](source, []string{namespace}, nil)
 			if err := c.informer.SetTransform(func(o any) (any, error) { return ix.toEntry(kind, o), nil }); err != nil {
 				return err
 			}
 			ix.caches = append(ix.caches, c)
-			ix.running.Go(func() { c.informer.RunWithContext(ctx) })
+			c.informer.Start(ctx, &ix.running)
 		}
 	}
 	if len(ix.caches) == 0 {
@@ -118,7 +114,7 @@ func (ix *Index) start(ctx context.Context) error {
 	}
 	settled := append(ix.watchCauses(ctx), ix.watchHistories(ctx))
 	for _, c := range ix.caches {
-		settled = append(settled, c.informer.HasSynced)
+		settled = append(settled, c.informer.Settled)
 	}
 	if !cache.WaitForCacheSync(ctx.Done(), settled...) {
 		return ctx.Err()
@@ -135,7 +131,7 @@ func (ix *Index) watchHistories(ctx context.Context) (settled cache.InformerSync
 			namespaces = []string{ix.fallback}
 		}
 	}
-	ix.histories = informers.NewDroverCache(client, namespaces, func(error) {})
+	ix.histories = informers.NewDroverCache(client, namespaces, nil)
 	ix.histories.Start(ctx, &ix.running)
 	return ix.histories.Settled
 }
@@ -187,29 +183,6 @@ func (ix *Index) toEntry(kind *workload.Kind, object any) any {
 		e.suspect = o
 	}
 	return e
-}
-
-// listThenWatch turns streaming lists off: the watch of a missing CRD would never end its initial events.
-type listThenWatch struct{ *cache.ListWatch }
-
-func (listThenWatch) IsWatchListSemanticsUnSupported() bool { return true }
-
-func (c *kindCache) listWatch(client workload.Client) cache.ListerWatcher {
-	return listThenWatch{&cache.ListWatch{
-		ListWithContextFunc: func(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
-			list, err := client.List(ctx, options)
-			c.lastErr.Store(&err)
-			return list, err
-		},
-		WatchFuncWithContext: func(ctx context.Context, options metav1.ListOptions) (watch.Interface, error) {
-			w, err := client.Watch(ctx, options)
-			c.lastErr.Store(&err)
-			if _, missingCRD := w.(*watch.FakeWatcher); missingCRD {
-				time.AfterFunc(crdPoll, w.Stop)
-			}
-			return w, err
-		},
-	}}
 }
 
 // Namespaces returns the sorted names of the cluster's namespaces or, if listing them is forbidden, of those with workloads.

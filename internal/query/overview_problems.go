@@ -8,6 +8,8 @@ import (
 	"maps"
 	"slices"
 
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
 	"github.com/drover-dev/drover/internal/archive"
 	"github.com/drover-dev/drover/internal/core/job"
 )
@@ -147,7 +149,11 @@ func (ix *Index) resolveFromCache(s *snapshot, f Filter, p *Problem) {
 // watches reports whether the Index would have ref if it existed.
 func (ix *Index) watches(ref Ref) bool {
 	return slices.ContainsFunc(ix.caches, func(c *kindCache) bool {
-		return c.kind == ref.Kind && (c.namespace == "" || c.namespace == ref.Namespace) && *c.lastErr.Load() == nil
+		if c.kind != ref.Kind || c.namespace != "" && c.namespace != ref.Namespace {
+			return false
+		}
+		err := c.informer.Err(c.namespace)
+		return err == nil || apierrors.IsNotFound(err) // without its CRD, no object of a kind exists
 	})
 }
 

@@ -37,7 +37,7 @@ func (ix *Index) snapshot(f Filter) (*snapshot, error) {
 		if c.namespace != "" && !inScope(c.namespace) { // its error would name the namespace
 			continue
 		}
-		if err := *c.lastErr.Load(); err != nil && apierrors.ReasonForError(err) == metav1.StatusReasonUnknown || apierrors.IsUnauthorized(err) {
+		if err := c.informer.Err(c.namespace); err != nil && apierrors.ReasonForError(err) == metav1.StatusReasonUnknown || apierrors.IsUnauthorized(err) {
 			return nil, fmt.Errorf("watching the cluster: %w", err)
 		}
 		for _, o := range c.informer.GetStore().List() {

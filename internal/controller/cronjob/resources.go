@@ -74,7 +74,7 @@ func (c *Controller[C, J]) watchResources(kube kubernetes.Interface) error {
 	return nil
 }
 
-func watchResource[C, J apiObject, T droverclient.Object](c *Controller[C, J], client droverclient.Client[T], r *resource[T], changed func(T), effect string) (*informers.DroverCache[T], error) {
+func watchResource[C, J apiObject, T droverclient.Object](c *Controller[C, J], client droverclient.Client[T], r *resource[T], changed func(T), effect string) (*informers.Optional[T], error) {
 	informer := informers.NewDroverCache(client, c.cfg.Namespaces, func(cause error) {
 		if cause != nil && (!c.cfg.CRDsPending || !apierrors.IsNotFound(cause)) {
 			c.log.Warn("A CRD or the permission to watch it is missing", "resource", client.Resource+"."+v1alpha1.GroupVersion.Group,

@@ -79,7 +79,9 @@ func New(cfg Config, kube kubernetes.Interface, vc *client.Client, kubeCaches *i
 	events reconcile.EventSink, clk clock.WithTicker, log *slog.Logger,
 ) (*Controller, error) {
 	pods, priorities := kubeCaches.Pods(), kubeCaches.PriorityClasses()
-	nodes, quotas, limitRanges := kubeCaches.NodeCapacities(), kubeCaches.ResourceQuotas(), kubeCaches.LimitRanges()
+	nodes := kubeCaches.NodeCapacities(log, "gangs are admitted without checking the cluster's capacity")
+	quotas := kubeCaches.ResourceQuotas(log, "gangs are admitted without checking ResourceQuotas")
+	limitRanges := kubeCaches.LimitRanges(log, "gang admission ignores default requests from LimitRanges")
 	c := newController(cfg, apiClient{kube, vc}, events, clk, log)
 	c.groups, c.queues, c.jobs = caches.Groups.GetIndexer(), caches.Queues.GetIndexer(), caches.Jobs.GetIndexer()
 	c.pods, c.priorities, c.nodes, c.quotas, c.limitRanges = pods.GetIndexer(), priorities.GetIndexer(), nodes, quotas, limitRanges
@@ -87,9 +89,9 @@ func New(cfg Config, kube kubernetes.Interface, vc *client.Client, kubeCaches *i
 	c.spec = reconcile.Spec{
 		Informers: func(ctx context.Context, running *sync.WaitGroup) {
 			caches.Run(ctx, running)
-			nodes.Run(ctx, running)
-			quotas.Run(ctx, running)
-			limitRanges.Run(ctx, running)
+			nodes.Start(ctx, running)
+			quotas.Start(ctx, running)
+			limitRanges.Start(ctx, running)
 		},
 		Synced:  []cache.InformerSynced{nodes.Settled, quotas.Settled, limitRanges.Settled},
 		OnStart: c.requestCycle,
@@ -103,9 +105,9 @@ func New(cfg Config, kube kubernetes.Interface, vc *client.Client, kubeCaches *i
 		c.spec.Watch(caches.Jobs, reconcile.HandlerOf(c.jobChanged, c.jobUpdated, c.jobChanged)),
 		c.spec.Watch(pods, reconcile.HandlerOf(c.podAdded, c.podUpdated, c.podDeleted)),
 		c.spec.Watch(priorities, onChange(c.defaultsChanged, versionChanged)),
-		nodes.Watch(onChange(c.nodesChanged, gang.NodeChanged), log, "gangs are admitted without checking the cluster's capacity"),
-		quotas.Watch(onChange(c.quotasChanged, versionChanged), log, "gangs are admitted without checking ResourceQuotas"),
-		limitRanges.Watch(onChange(c.defaultsChanged, versionChanged), log, "gang admission ignores default requests from LimitRanges"),
+		nodes.Watch(onChange(c.nodesChanged, gang.NodeChanged)),
+		quotas.Watch(onChange(c.quotasChanged, versionChanged)),
+		limitRanges.Watch(onChange(c.defaultsChanged, versionChanged)),
 	)
 	if cfg.Native {
 		natives := kubeCaches.PodGroups()

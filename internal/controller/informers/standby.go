@@ -15,6 +15,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/resourceversion"
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/apimachinery/pkg/watch"
@@ -50,12 +51,12 @@ type standbyResource struct {
 	watch    func(ctx context.Context, namespace string, opts metav1.ListOptions) (watch.Interface, error)
 }
 
-type listWatcher[L metav1.ListInterface] interface {
-	List(ctx context.Context, opts metav1.ListOptions) (L, error)
-	Watch(ctx context.Context, opts metav1.ListOptions) (watch.Interface, error)
+type listObject interface {
+	metav1.ListInterface
+	runtime.Object
 }
 
-func standbyResourceOf[L metav1.ListInterface, C listWatcher[L]](informer cache.SharedIndexInformer, client func(namespace string) C) standbyResource {
+func standbyResourceOf[L listObject, C ListWatcher[L]](informer cache.SharedIndexInformer, client func(string) C) standbyResource {
 	return standbyResource{
 		informer: informer,
 		version: func(ctx context.Context, namespace string) (string, error) {

@@ -121,6 +121,16 @@ type optionalClient struct {
 	Client
 	resourceScope
 	connection rest.Interface
+	strict     bool // a missing CRD is an error
+}
+
+// Strict returns a client whose lists and watches fail with NotFound while the CRD is missing, so that a cache can wait for it.
+func Strict(client Client) Client {
+	if optional, ok := client.(optionalClient); ok {
+		optional.strict = true
+		return optional
+	}
+	return client
 }
 
 // Delete implements Client.
@@ -135,7 +145,7 @@ func (a optionalClient) Delete(ctx context.Context, name string, opts metav1.Del
 
 func (a optionalClient) List(ctx context.Context, opts metav1.ListOptions) (runtime.Object, error) {
 	list, err := a.Client.List(ctx, opts)
-	if apierrors.IsNotFound(err) {
+	if apierrors.IsNotFound(err) && !a.strict {
 		return a.list(), nil
 	}
 	return list, err
@@ -158,7 +168,7 @@ func (a optionalClient) Watch(ctx context.Context, opts metav1.ListOptions) (wat
 		}
 	}
 	stream, err := r.Resource(a.resource).Stream(ctx)
-	if apierrors.IsNotFound(err) {
+	if apierrors.IsNotFound(err) && !a.strict {
 		return watch.NewFake(), nil // no events until it is stopped
 	}
 	if err != nil {

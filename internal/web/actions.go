@@ -21,43 +21,43 @@ func (c Config) offered(r *http.Request, actions []string, ref query.Ref, indexe
 	})
 }
 
-func (c Config) act(r *http.Request) (any, error) {
+func (c Config) act(r *http.Request) (string, error) {
 	if c.Act == nil {
-		return nil, errReadOnly
+		return "", errReadOnly
 	}
 	ctx, p := r.Context(), permissionsOf(r)
 	if err := p.requireRead(ctx, refOf(r)); err != nil {
-		return nil, err
+		return "", err
 	}
 	// The page may be stale: the run may have finished, or another may have taken its name.
 	detail, err := c.Source.Detail(ctx, refOf(r))
 	if err != nil {
-		return nil, err
+		return "", err
 	}
 	action := r.FormValue("action")
 	if !slices.Contains(detail.Actions, action) {
-		return nil, statusError(http.StatusConflict, "cannot %s %s in its current state", action, detail.Name)
+		return "", statusError(http.StatusConflict, "cannot %s %s in its current state", action, detail.Name)
 	}
 	if err := p.require(ctx, attributesOfAction(action, detail.Ref, detail.Completions > 0)...); err != nil {
-		return nil, err
+		return "", err
 	}
 	return c.Act(ctx, action, detail.Ref)
 }
 
-func (c Config) backfill(r *http.Request) (any, error) {
+func (c Config) backfill(r *http.Request) (string, error) {
 	if c.Act == nil || c.Backfill == nil {
-		return nil, errReadOnly
+		return "", errReadOnly
 	}
 	pipeline, err := c.readPipeline(r)
 	if err != nil {
-		return nil, err
+		return "", err
 	}
 	req := BackfillRequest{CronJob: pipeline.Ref, Failed: r.FormValue("failed") == "true"}
 	if err := permissionsOf(r).require(r.Context(), attributesOfAction(actionBackfill, req.CronJob, false)...); err != nil {
-		return nil, err
+		return "", err
 	}
 	if req.From, req.To, err = periodOf(r); err != nil || req.From.IsZero() || req.To.IsZero() {
-		return nil, statusError(http.StatusBadRequest, `a backfill needs both "from" and "to"`)
+		return "", statusError(http.StatusBadRequest, `a backfill needs both "from" and "to"`)
 	}
 	return c.Backfill(r.Context(), req)
 }

@@ -8,8 +8,10 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"reflect"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -31,18 +33,18 @@ func APIRoutes() []string { return slices.Sorted(maps.Keys(Config{}.routes())) }
 
 func (c Config) routes() map[string]http.Handler {
 	return map[string]http.Handler{
-		"GET /api/session":       endpoint(c.session),
-		"GET /api/overview":      endpoint(c.overview),
-		"GET /api/runs":          endpoint(c.runs),
-		"GET /api/schedules":     endpoint(c.schedules),
-		"GET /api/queues":        endpoint(c.queues),
-		"GET /api/detail":        endpoint(c.detail),
-		"GET /api/pipeline":      endpoint(c.pipeline),
-		"GET /api/logs":          endpoint(c.logs),
-		"GET /api/logs/merged":   endpoint(c.mergedLogs),
+		"GET /api/session":       jsonEndpoint(c.session),
+		"GET /api/overview":      jsonEndpoint(c.overview),
+		"GET /api/runs":          jsonEndpoint(c.runs),
+		"GET /api/schedules":     jsonEndpoint(c.schedules),
+		"GET /api/queues":        jsonEndpoint(c.queues),
+		"GET /api/detail":        jsonEndpoint(c.detail),
+		"GET /api/pipeline":      jsonEndpoint(c.pipeline),
+		"GET /api/logs":          jsonEndpoint(c.logs),
+		"GET /api/logs/merged":   jsonEndpoint(c.mergedLogs),
 		"GET /api/logs/download": http.HandlerFunc(c.downloadLog),
-		"POST /api/action":       endpoint(c.act),
-		"POST /api/backfill":     endpoint(c.backfill),
+		"POST /api/action":       jsonEndpoint(c.act),
+		"POST /api/backfill":     jsonEndpoint(c.backfill),
 	}
 }
 
@@ -52,11 +54,33 @@ func (c Config) addAPI(mux *http.ServeMux) {
 	}
 }
 
-// endpoint returns a value to send as JSON.
-type endpoint func(r *http.Request) (any, error)
+// Responses returns the type of the JSON response of each route that has one, by its path below /api/. The dashboard's types.d.ts is
+// generated from it.
+//
+//go:generate go run ../../hack/webtypes
+func Responses() map[string]reflect.Type {
+	responses := map[string]reflect.Type{}
+	for pattern, handler := range (Config{}).routes() {
+		if e, ok := handler.(endpoint); ok {
+			_, path, _ := strings.Cut(pattern, " /api/")
+			responses[path] = e.response
+		}
+	}
+	return responses
+}
+
+// endpoint sends a value as JSON.
+type endpoint struct {
+	response reflect.Type
+	get      func(r *http.Request) (any, error)
+}
+
+func jsonEndpoint[T any](get func(r *http.Request) (T, error)) endpoint {
+	return endpoint{reflect.TypeFor[T](), func(r *http.Request) (any, error) { return get(r) }}
+}
 
 func (e endpoint) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	value, err := e(r)
+	value, err := e.get(r)
 	if err != nil {
 		sendError(w, err)
 		return
@@ -115,12 +139,25 @@ func periodOf(r *http.Request) (from, to time.Time, err error) {
 	return from, to, err
 }
 
-func (c Config) session(r *http.Request) (any, error) {
+// session is what every page needs to know.
+type session struct {
+	Cluster  string `json:"cluster"`
+	User     string `json:"user"`
+	ReadOnly bool   `json:"readOnly"`
+	PageSize int    `json:"pageSize"`
+	// Problem says why the remaining fields are unknown.
+	Problem    string   `json:"problem,omitempty"`
+	Namespaces []string `json:"namespaces,omitzero"`
+	Warnings   []string `json:"warnings,omitzero"`
+	Archive    *bool    `json:"archive,omitempty"`
+}
+
+func (c Config) session(r *http.Request) (*session, error) {
 	ctx, p := r.Context(), permissionsOf(r)
-	session := map[string]any{"cluster": c.Cluster, "readOnly": c.Act == nil, "pageSize": pageSize, "user": p.User()}
+	s := &session{Cluster: c.Cluster, ReadOnly: c.Act == nil, PageSize: pageSize, User: p.User()}
 	if problem := c.Ping(ctx); problem != nil {
-		session["problem"] = "The cluster is unreachable, so this page may be outdated: " + problem.Error()
-		return session, nil //nolint:nilerr // the page shows the problem
+		s.Problem = "The cluster is unreachable, so this page may be outdated: " + problem.Error()
+		return s, nil //nolint:nilerr // the page shows the problem
 	}
 	f, err := p.restrict(ctx, query.Filter{})
 	if err != nil {
@@ -134,11 +171,11 @@ func (c Config) session(r *http.Request) (any, error) {
 	if c.Warnings != nil {
 		health.Warnings = append(health.Warnings, c.Warnings(ctx)...)
 	}
-	session["namespaces"], session["warnings"], session["archive"] = namespaces, health.Warnings, health.Archive
-	return session, err
+	s.Namespaces, s.Warnings, s.Archive = namespaces, health.Warnings, &health.Archive
+	return s, err
 }
 
-func (c Config) overview(r *http.Request) (any, error) {
+func (c Config) overview(r *http.Request) (*query.Overview, error) {
 	f, err := filterOf(r)
 	if err != nil {
 		return nil, err
@@ -152,7 +189,7 @@ func (c Config) overview(r *http.Request) (any, error) {
 	return c.Source.Overview(r.Context(), f)
 }
 
-func (c Config) runs(r *http.Request) (any, error) {
+func (c Config) runs(r *http.Request) (*query.RunList, error) {
 	f, err := filterOf(r)
 	if err != nil {
 		return nil, err
@@ -160,7 +197,7 @@ func (c Config) runs(r *http.Request) (any, error) {
 	return c.Source.Runs(r.Context(), f)
 }
 
-func (c Config) schedules(r *http.Request) (any, error) {
+func (c Config) schedules(r *http.Request) (*query.ScheduleList, error) {
 	zone, err := time.LoadLocation(r.FormValue("zone"))
 	if err != nil {
 		zone = time.Local // the browser names a zone that Go does not know, and usually runs on this machine
@@ -180,7 +217,7 @@ func (c Config) schedules(r *http.Request) (any, error) {
 	return list, nil
 }
 
-func (c Config) queues(r *http.Request) (any, error) {
+func (c Config) queues(r *http.Request) ([]query.Queue, error) {
 	ctx, p := r.Context(), permissionsOf(r)
 	f, err := p.restrict(ctx, query.Filter{})
 	if err != nil {
@@ -192,7 +229,7 @@ func (c Config) queues(r *http.Request) (any, error) {
 	return c.Source.Queues(ctx, f)
 }
 
-func (c Config) detail(r *http.Request) (any, error) {
+func (c Config) detail(r *http.Request) (*query.Detail, error) {
 	ctx, p, ref := r.Context(), permissionsOf(r), refOf(r)
 	if err := p.requireRead(ctx, ref); err != nil {
 		return nil, err
@@ -216,7 +253,7 @@ func (c Config) detail(r *http.Request) (any, error) {
 	return d, nil
 }
 
-func (c Config) pipeline(r *http.Request) (any, error) {
+func (c Config) pipeline(r *http.Request) (*query.Pipeline, error) {
 	pipeline, err := c.readPipeline(r)
 	if err != nil {
 		return nil, err

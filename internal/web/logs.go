@@ -23,7 +23,13 @@ func logOptionsOf(r *http.Request) corev1.PodLogOptions {
 	}
 }
 
-func (c Config) logs(r *http.Request) (any, error) {
+// containerLog is the end of one container's log.
+type containerLog struct {
+	Text      string `json:"text"`
+	Truncated bool   `json:"truncated"`
+}
+
+func (c Config) logs(r *http.Request) (*containerLog, error) {
 	if err := permissionsOf(r).requireLogs(r.Context(), refOf(r)); err != nil {
 		return nil, err
 	}
@@ -31,10 +37,10 @@ func (c Config) logs(r *http.Request) (any, error) {
 	options.TailLines = new(int64(maxLogLines))
 	err := c.Source.LogsWith(r.Context(), refOf(r), r.FormValue("pod"), options, &log)
 	text := log.String()
-	return map[string]any{"text": text, "truncated": log.Truncated || strings.Count(text, "\n") >= maxLogLines}, err
+	return &containerLog{Text: text, Truncated: log.Truncated || strings.Count(text, "\n") >= maxLogLines}, err
 }
 
-func (c Config) mergedLogs(r *http.Request) (any, error) {
+func (c Config) mergedLogs(r *http.Request) (*query.MergedLog, error) {
 	if err := permissionsOf(r).requireLogs(r.Context(), refOf(r)); err != nil {
 		return nil, err
 	}

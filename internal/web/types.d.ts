@@ -1,108 +1,86 @@
 // SPDX-License-Identifier: Apache-2.0
+// Generated from the Go types of the API's responses by "make generate". DO NOT EDIT.
 
-// The JSON forms of the types in internal/query. Go encodes a nil slice as null.
+type Endpoints = {
+  'action': string;
+  'backfill': string;
+  'detail': Detail;
+  'logs': ContainerLog;
+  'logs/merged': MergedLog;
+  'overview': Overview;
+  'pipeline': Pipeline;
+  'queues': Queue[];
+  'runs': RunList;
+  'schedules': ScheduleList;
+  'session': Session;
+};
 
-type State = 'pending' | 'running' | 'succeeded' | 'failed' | 'suspended' | 'canceled' | 'missed' | 'skipped' | 'upcoming' | 'retrying' | 'stuck';
-type List<T> = T[] | null;
-type Params = Record<string, string | number | boolean | undefined>;
-type Child = Node | string | number | false | null | undefined | Child[];
-
-interface Ref { kind: string; namespace: string; name: string; uid?: string }
-interface Diagnosis {
-  state: 'failed' | 'retrying' | 'stuck' | 'waiting';
-  category: string;
-  summary: string;
-  nextStep?: string;
-  job?: string;
-  pod?: string;
-  podUID?: string;
-  container?: string;
+type Attempt = {
+  pod: string;
+  container: string;
   previous?: boolean;
-  node?: string;
-  message?: string;
-  failures?: number;
-}
-interface Span { state: State; start?: string; end?: string; exitCode?: number; diagnosis?: Diagnosis; neverStarted?: boolean }
-interface Run extends Ref, Span {
+  index?: number;
+  state: State;
+  reason?: string;
+  exitCode?: number;
+  created: string;
+  start?: string;
+  end?: string;
+};
+
+type Cell = {
+  scheduled?: string;
+  state?: State;
+  outcome?: string;
+  cause?: string;
+  run?: Ref;
+};
+
+type Container = {
+  name: string;
+  image: string;
+  command?: string[];
+  init?: boolean;
+};
+
+type ContainerLog = {
+  text: string;
+  truncated: boolean;
+};
+
+type Detail = {
+  kind: string;
+  namespace: string;
+  name: string;
+  uid?: string;
+  state: State;
   cause?: string;
   progress?: string;
+  exitCode?: number;
+  start?: string;
+  end?: string;
   owner?: Ref;
   archived?: boolean;
+  diagnosis?: Diagnosis;
   discardedWrites?: string;
   lostLogs?: number;
+  neverStarted?: boolean;
   scheduled?: string;
   backfill?: boolean;
   retryOf?: string;
   rerunOf?: string;
   times?: number;
   estimatedEnd?: string;
-}
-interface Problem extends Run { count: number; resolution?: 'recovered' | 'retried' | 'removed'; resolvedBy?: Run }
-interface Coverage { warnings?: string[]; gaps?: { from: string; to?: string; namespace?: string; reason: string }[] }
-interface Lane extends Ref { runs: List<Run> }
-interface Schedule extends Ref {
-  schedule: string;
-  timeZone?: string;
-  suspended?: boolean;
-  next?: string;
-  recent: List<Run>;
-  actions: List<string>;
-  state: State;
-  cause?: string;
-  pipeline?: boolean;
-}
-interface Attempt extends Span { pod: string; container: string; previous?: boolean; index?: number; reason?: string; created: string }
-interface Step { name: string; state: State; progress?: string; dependsOn: List<string>; run?: Ref; cause?: string }
-interface Usage { resource: string; allocated: string; capability?: string; ratio: number }
-interface Queue { name: string; parent?: string; state: string; usage: List<Usage>; admitted: number; waiting: List<Run>; allWaiting: number }
-interface Container { name: string; image: string; command?: string[]; init?: boolean }
-interface WorkloadEvent { time: string; warning?: boolean; object: string; reason: string; message: string; count: number }
-interface LogLine { time?: string; source?: string; text: string }
-interface Cell { scheduled?: string; state?: State; outcome?: string; cause?: string; run?: Ref }
-interface PipelineStep extends Ref {
-  schedule?: string;
-  timeZone?: string;
-  suspended?: boolean;
-  after: (Ref & { finished?: boolean })[];
-  missing?: boolean;
-  problem?: string;
-  cells: Cell[];
-  actions: string[];
-}
-interface Pipeline extends Ref, Coverage { times: string[]; steps: PipelineStep[] }
-
-interface Session {
-  cluster: string;
-  user: string;
-  readOnly: boolean;
-  namespaces: List<string>;
-  pageSize: number;
-  problem?: string;
-  warnings?: List<string>;
-  archive?: boolean;
-}
-
-interface Overview extends Coverage {
-  now: string;
-  statusCounts: Partial<Record<State, number>>;
-  problems: List<Problem>;
-  ongoing: List<Problem>;
-  moreProblems?: boolean;
-  from: string;
-  to: string;
-  lanes: List<Lane>;
-  allLanes: number;
-}
-
-interface Detail extends Run, Coverage {
+  warnings?: string[];
+  gaps?: Gap[];
   explanation: string;
-  actions: List<string>;
+  actions: string[];
   schedule?: Schedule;
-  attempts: List<Attempt>;
+  attempts: Attempt[];
   allAttempts: number;
   completions?: number;
-  indexes?: Record<string, string>;
-  graph: List<Step>;
+  indexes?: Partial<Record<State, string>>;
+  graph: Step[];
   containers: Container[];
   manifest: string;
   events: WorkloadEvent[];
@@ -110,20 +88,287 @@ interface Detail extends Run, Coverage {
   retriedAs?: Run;
   namesakes?: Run[];
   pipeline?: Ref;
-}
+};
 
-interface Endpoints {
-  session: Session;
-  overview: Overview;
-  runs: Coverage & { runs: List<Run>; total: number; atLeast?: boolean; next?: string };
-  schedules: Coverage & { schedules: List<Schedule>; total: number; starts: number[][] };
-  detail: Detail;
-  pipeline: Pipeline;
-  queues: List<Queue>;
-  logs: { text: string; truncated: boolean };
-  'logs/merged': { lines: LogLine[]; truncated: boolean; containers: number; allContainers: number; unavailable: string[] };
-  action: string;
-  backfill: string;
-}
+type Diagnosis = {
+  state: DiagnosisState;
+  category: DiagnosisCategory;
+  summary: string;
+  nextStep?: string;
+  reason?: string;
+  job?: string;
+  pod?: string;
+  podUID?: string;
+  node?: string;
+  index?: number;
+  container?: string;
+  previous?: boolean;
+  exitCode?: number;
+  signal?: string;
+  memoryLimit?: string;
+  message?: string;
+  failures?: number;
+  since?: string;
+};
 
-type Page = (params: Record<string, string>, session: Session) => Promise<Child>;
+type DiagnosisCategory =
+  | 'ExitCode'
+  | 'Signal'
+  | 'OutOfMemory'
+  | 'StartError'
+  | 'Deadline'
+  | 'Evicted'
+  | 'Preempted'
+  | 'NodeLost'
+  | 'PodDeleted'
+  | 'Image'
+  | 'Configuration'
+  | 'Unschedulable'
+  | 'Quota'
+  | 'Denied'
+  | 'Queue'
+  | 'Dependency'
+  | 'Group'
+  | 'Unknown';
+
+type DiagnosisState =
+  | 'failed'
+  | 'retrying'
+  | 'stuck'
+  | 'waiting';
+
+type Gap = {
+  from: string;
+  to?: string;
+  namespace?: string;
+  reason: string;
+};
+
+type Lane = {
+  kind: string;
+  namespace: string;
+  name: string;
+  uid?: string;
+  runs: Run[];
+};
+
+type LogLine = {
+  time?: string;
+  source: string;
+  text: string;
+};
+
+type MergedLog = {
+  lines: LogLine[];
+  truncated: boolean;
+  containers: number;
+  allContainers: number;
+  unavailable: string[];
+};
+
+type Overview = {
+  warnings?: string[];
+  gaps?: Gap[];
+  now: string;
+  counts: Partial<Record<State, number>>;
+  statusCounts: Partial<Record<State, number>>;
+  problems: Problem[];
+  ongoing: Problem[];
+  moreProblems?: boolean;
+  from: string;
+  to: string;
+  lanes: Lane[];
+  allLanes: number;
+};
+
+type Pipeline = {
+  warnings?: string[];
+  gaps?: Gap[];
+  kind: string;
+  namespace: string;
+  name: string;
+  uid?: string;
+  times: string[];
+  steps: PipelineStep[];
+};
+
+type PipelineStep = {
+  kind: string;
+  namespace: string;
+  name: string;
+  uid?: string;
+  schedule?: string;
+  timeZone?: string;
+  suspended?: boolean;
+  after: Upstream[];
+  missing?: boolean;
+  problem?: string;
+  cells: Cell[];
+  actions: string[];
+};
+
+type Problem = {
+  kind: string;
+  namespace: string;
+  name: string;
+  uid?: string;
+  state: State;
+  cause?: string;
+  progress?: string;
+  exitCode?: number;
+  start?: string;
+  end?: string;
+  owner?: Ref;
+  archived?: boolean;
+  diagnosis?: Diagnosis;
+  discardedWrites?: string;
+  lostLogs?: number;
+  neverStarted?: boolean;
+  scheduled?: string;
+  backfill?: boolean;
+  retryOf?: string;
+  rerunOf?: string;
+  times?: number;
+  estimatedEnd?: string;
+  count: number;
+  resolution?: Resolution;
+  resolvedBy?: Run;
+};
+
+type Queue = {
+  name: string;
+  parent?: string;
+  state: string;
+  usage: Usage[];
+  admitted: number;
+  waiting: Run[];
+  allWaiting: number;
+};
+
+type Ref = {
+  kind: string;
+  namespace: string;
+  name: string;
+  uid?: string;
+};
+
+type Resolution =
+  | ''
+  | 'recovered'
+  | 'retried'
+  | 'removed';
+
+type Run = {
+  kind: string;
+  namespace: string;
+  name: string;
+  uid?: string;
+  state: State;
+  cause?: string;
+  progress?: string;
+  exitCode?: number;
+  start?: string;
+  end?: string;
+  owner?: Ref;
+  archived?: boolean;
+  diagnosis?: Diagnosis;
+  discardedWrites?: string;
+  lostLogs?: number;
+  neverStarted?: boolean;
+  scheduled?: string;
+  backfill?: boolean;
+  retryOf?: string;
+  rerunOf?: string;
+  times?: number;
+  estimatedEnd?: string;
+};
+
+type RunList = {
+  warnings?: string[];
+  gaps?: Gap[];
+  runs: Run[];
+  total: number;
+  atLeast?: boolean;
+  next?: string;
+};
+
+type Schedule = {
+  kind: string;
+  namespace: string;
+  name: string;
+  uid?: string;
+  schedule: string;
+  timeZone?: string;
+  suspended?: boolean;
+  next?: string;
+  recent: Run[];
+  actions: string[];
+  state: State;
+  cause?: string;
+  pipeline?: boolean;
+};
+
+type ScheduleList = {
+  warnings?: string[];
+  gaps?: Gap[];
+  schedules: Schedule[];
+  total: number;
+  starts: number[][];
+};
+
+type Session = {
+  cluster: string;
+  user: string;
+  readOnly: boolean;
+  pageSize: number;
+  problem?: string;
+  namespaces?: string[];
+  warnings?: string[];
+  archive?: boolean;
+};
+
+type State =
+  | 'pending'
+  | 'running'
+  | 'succeeded'
+  | 'failed'
+  | 'suspended'
+  | 'canceled'
+  | 'missed'
+  | 'skipped'
+  | 'upcoming'
+  | 'retrying'
+  | 'stuck';
+
+type Step = {
+  name: string;
+  state: State;
+  progress?: string;
+  dependsOn: string[];
+  run?: Ref;
+  cause?: string;
+};
+
+type Upstream = {
+  kind: string;
+  namespace: string;
+  name: string;
+  uid?: string;
+  finished?: boolean;
+};
+
+type Usage = {
+  resource: string;
+  allocated: string;
+  capability?: string;
+  ratio: number;
+};
+
+type WorkloadEvent = {
+  time: string;
+  warning?: boolean;
+  object: string;
+  reason: string;
+  message: string;
+  count: number;
+};

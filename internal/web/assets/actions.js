@@ -18,7 +18,7 @@ function effectOf(action, kind) {
   }[action];
 }
 
-/** The server lists only the actions that apply and are permitted. @param {Ref & {actions: List<string>}} target */
+/** The server lists only the actions that apply and are permitted. @param {Ref & {actions: string[]}} target */
 export function actionButtons(target) {
   return h('div.actions', {}, target.actions?.map((action) => h('button', {
     'data-action': action, 'data-ref': JSON.stringify(refParams(target)), 'aria-label': `${capitalize(action)} ${target.name}`,

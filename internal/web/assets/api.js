@@ -37,8 +37,12 @@ export async function request(url, init = {}) {
  * @returns {Promise<Endpoints[Name]>}
  */
 export async function call(name, params = {}) {
-  return (await request(`/api/${name}${encode(params)}`, { method: name === 'action' || name === 'backfill' ? 'POST' : 'GET' })).json();
+  const response = await request(`/api/${name}${encode(params)}`, { method: name === 'action' || name === 'backfill' ? 'POST' : 'GET' });
+  return parse(await response.text());
 }
+
+/** Go encodes a nil slice or map as null, and types.d.ts has no null. An empty array serves as either. @param {string} text */
+const parse = (text) => JSON.parse(text, (_, value) => value ?? []);
 
 /** @param {unknown} error */
 export const messageOf = (error) => (error instanceof Error ? error.message : String(error));

@@ -45,7 +45,7 @@ export function indexGrid({ completions, indexes, attempts }) {
   if (!completions) return null;
   const perCell = Math.ceil(completions / maxCells);
   const cells = Array.from({ length: Math.ceil(completions / perCell) }, () => 'pending');
-  for (const state of ['succeeded', 'running', 'failed']) { // in a shared cell, the later state wins
+  for (const state of /** @type {const} */ (['succeeded', 'running', 'failed'])) { // in a shared cell, the later state wins
     for (const range of indexes?.[state]?.match(/[\d-]+/g) ?? []) {
       const [first, last = first] = range.split('-').map((index) => Math.floor(Number(index) / perCell));
       cells.fill(state, first, last + 1);

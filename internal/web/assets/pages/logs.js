@@ -39,7 +39,7 @@ export async function logs(run, attempt, { search = '', timestamps }) {
   ], content);
 }
 
-/** @param {Params} source @param {Attempt} attempt @returns {Promise<{lines: LogLine[], notes: (string | false)[]}>} */
+/** @param {Params} source @param {Attempt} attempt @returns {Promise<{lines: Line[], notes: (string | false)[]}>} */
 async function containerLog(source, attempt) {
   if (attempt.state === 'pending') throw new Error('the container has not started.');
   const { text, truncated } = await call('logs', source);
@@ -72,7 +72,7 @@ export async function downloadLog(source) {
   setTimeout(() => URL.revokeObjectURL(href), 60_000);
 }
 
-/** @param {LogLine[]} lines @param {string} search @param {boolean} timestamps */
+/** @param {Line[]} lines @param {string} search @param {boolean} timestamps */
 function logLines(lines, search, timestamps) {
   if (!lines.length) return empty('No output has been written.');
   const pattern = new RegExp(`(${search.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&')})`, 'i');

@@ -54,7 +54,7 @@ func (s *Source) readCron(kind *workload.Kind, job *spec.CronJob) *cronFacts {
 	if c.rules.HasStartConditions() {
 		c.step = graph.NewStep(job, c.rules, nil)
 	}
-	ledger, _ := record.DecodeLedger(record.Stored(c.job), c.job.UID) // the controller replaces an invalid one
+	ledger := record.Load(c.job)
 	c.succeeded = ledger.Results.Succeeded
 	for _, t := range ledger.Ticks {
 		r := Run{Ref: c.ref, State: tickState(t), Cause: view.Why(t), Scheduled: t.Due, Start: t.Through, End: t.Through}

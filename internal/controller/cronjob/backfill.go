@@ -16,6 +16,7 @@ import (
 	"github.com/drover-dev/drover/internal/controller/reconcile"
 	"github.com/drover-dev/drover/internal/core/cronjob"
 	"github.com/drover-dev/drover/internal/core/cronjob/backfill"
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
 	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/kubeclient/droverclient"
 )
@@ -123,21 +124,33 @@ func (s *cronSync[C, J]) advanceAnnotation(ctx context.Context) error {
 // advance records the finished Jobs of b, starts the next ones, and stores the progress. refresh must fail if b is outdated:
 // a stale cache could hide a cancellation, or progress whose Jobs have been pruned since.
 func (s *cronSync[C, J]) advance(ctx context.Context, b *backfill.State, created time.Time, refresh func() error, store func() (changed bool, err error)) error {
+	var ended []record.Attempt
 	for _, due := range b.Active {
-		result, err := s.resultOf(ctx, b.JobName(s.facts.Name, due))
+		name := b.JobName(s.facts.Name, due)
+		result, err := s.resultOf(ctx, name)
 		if err != nil {
 			return err
 		}
 		if result != spec.Running {
 			b.Finished(due, result)
+			ended = append(ended, record.Attempt{Due: due, Job: name, Result: result})
 		}
 	}
 	o := s.observe(s.c.clock.Now())
 	o.Children = slices.Concat(o.Children, s.state.pruned, s.state.deletedJobs())
 	plan := cronjob.AdvanceBackfill(o, b, created)
 	s.state.wakeBackfill(plan.Wake)
-	if len(plan.Start) > 0 {
+	if len(plan.Start)+len(plan.Blocked) > 0 {
 		if err := refresh(); err != nil {
+			return err
+		}
+	}
+	for _, due := range plan.Blocked {
+		ended = append(ended, record.Attempt{Due: due, Result: spec.Unknown})
+	}
+	if len(ended) > 0 {
+		s.state.memory = cronjob.RecordBackfill(o, ended)
+		if err := s.writeIfDue(ctx); err != nil {
 			return err
 		}
 	}
@@ -162,18 +175,18 @@ func (s *cronSync[C, J]) advance(ctx context.Context, b *backfill.State, created
 // cancel drops the pending runs of b. The cancellation itself may have made the status write after the last starts conflict,
 // and the cache may not show those Jobs yet.
 func (s *cronSync[C, J]) cancel(ctx context.Context, b *backfill.State) error {
-	for len(b.Pending) > 0 {
-		name := b.JobName(s.facts.Name, b.Pending[0])
+	for _, due := range b.Pending[:min(len(b.Pending), b.MaxParallel)] {
+		name := b.JobName(s.facts.Name, due)
 		if _, known := s.knownJob(name); !known {
 			job, err := s.c.api.Job(ctx, s.facts.Namespace, name)
 			if apierrors.IsNotFound(err) || err == nil && s.c.kind.child(job).Controller != s.state.uid {
-				break
+				continue
 			}
 			if err != nil {
 				return fmt.Errorf("reading backfill Job %s: %w", name, err)
 			}
 		}
-		b.Started()
+		b.Started(due)
 	}
 	b.Cancel(s.facts.Name, nil)
 	return nil
@@ -187,7 +200,7 @@ func (s *cronSync[C, J]) startBackfillJobs(ctx context.Context, b *backfill.Stat
 				return fmt.Errorf("creating backfill Job %s: %w", start.Name, r.Err)
 			}
 		}
-		b.Started()
+		b.Started(start.Due.UTC())
 	}
 	return nil
 }

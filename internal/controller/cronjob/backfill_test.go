@@ -199,7 +199,6 @@ func TestBackfillCountsJobsThatTheBuiltInControllerPrunes(t *testing.T) {
 			}
 			w.settle()
 			same(t, "progress", "2 succeeded, 0 failed, 0 active, 0 pending", w.backfill().Progress())
-			same(t, "states", nil, w.c.states.Keys())
 			w.backfills.Delete("default", w.backfills.All()[0].Name)
 			w.start()
 			w.settle()

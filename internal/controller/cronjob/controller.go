@@ -13,6 +13,7 @@ import (
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/tools/cache"
@@ -58,13 +59,14 @@ func (c Config) Validate() error {
 
 // Controller reconciles CronJobs of type C, whose Jobs have type J.
 type Controller[C, J apiObject] struct {
-	kind   cronKind[C, J]
-	cfg    Config
-	api    cronAPI[C, J]
-	holds  holdAPI // nil for Volcano
-	events reconcile.EventSink
-	clock  clock.WithTicker
-	log    *slog.Logger
+	kind         cronKind[C, J]
+	cfg          Config
+	api          cronAPI[C, J]
+	holds        holdAPI // nil for Volcano
+	events       reconcile.EventSink
+	namespaceUID func(ctx context.Context, name string) (types.UID, error)
+	clock        clock.WithTicker
+	log          *slog.Logger
 
 	crons        cache.Indexer
 	jobs         cache.Indexer // has the indexes jobsOfCronJob and heldJobs

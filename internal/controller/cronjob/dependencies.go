@@ -8,6 +8,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/sets"
 
+	"github.com/drover-dev/drover/internal/apis/drover/v1alpha1"
 	"github.com/drover-dev/drover/internal/controller/reconcile"
 	"github.com/drover-dev/drover/internal/core/cronjob"
 	"github.com/drover-dev/drover/internal/core/cronjob/graph"
@@ -155,8 +156,19 @@ func (c *Controller[C, J]) step(key string) *graph.Step {
 		return nil
 	}
 	facts := c.kind.facts(cron)
-	facts.Attach(c.cachedHistory(facts), c.cachedBackfills(key))
-	return graph.NewStep(facts, cronjob.ReadAs(c.role(facts), facts, c.zones.load, c.cfg.Local), c.cachedJobs(facts))
+	// A Job is pruned once its result is written, which the cache of histories may not show yet. Without that write, an older
+	// success would release the dependents. So the Jobs are read first, and the write takes precedence over the cache.
+	jobs, backfills := c.cachedJobs(facts), c.cachedBackfills(key)
+	var written *v1alpha1.CronJobHistory
+	if state := c.states.Get(key); state != nil {
+		written = state.history.Newest(nil)
+	}
+	history := c.cachedHistory(facts)
+	if written != nil && (history == nil || !reconcile.IsAsNew(history, written)) {
+		history = written
+	}
+	facts.Attach(history, backfills)
+	return graph.NewStep(facts, cronjob.ReadAs(c.role(facts), facts, c.zones.load, c.cfg.Local), jobs)
 }
 
 // trackDependencies updates the index for a CronJob that was added, changed or deleted, and wakes its dependents.

@@ -30,6 +30,9 @@ func (c *Controller[C, J]) roleFor(cron *spec.CronJob, memory *cronjob.Memory) (
 	if role := c.role(cron); role != spec.Observer || c.optedIn.Load().Has(cron.Namespace) {
 		return role, true
 	}
+	if record.RunsText(cron) != "" { // a record that is not kept up would show old attempts as running
+		return spec.Observer, true
+	}
 	key := cron.Namespace + "/" + cron.Name
 	if cronjob.HasBackfillWork(cron) || c.cfg.Dependencies.hasDependents(c.stepKey(key)) || len(c.heldBy(key)) > 0 {
 		return spec.Observer, true

@@ -330,15 +330,22 @@ func TestTheCostOfARunDoesNotGrowWithOtherPipelines(t *testing.T) {
 	same(t, "status writes", 3*2+2, strings.Count(requests, "PUT cronjob status"))
 }
 
-func TestARetryCausesNoWriteOutsidePipelines(t *testing.T) {
+func TestOnlyARepairBeginsARecordOutsidePipelines(t *testing.T) {
 	w := newCronWorld(t, Config{})
 	w.cluster.SubmitCronJob(aCronJob("c", "0 * * * *"))
 	w.pass(time.Hour)
 	w.end(jobAt("c", "13:00:00"), batchv1.JobFailed)
-	w.takeRequests()
-	w.end(w.retry(w.cluster.Jobs()[0]), batchv1.JobComplete)
 	w.pass(10 * time.Minute)
-	same(t, "requests", "", w.takeRequests())
+	same(t, "CronJobHistories", 0, len(w.histories.All()))
+	w.end(w.retry(w.cluster.Jobs()[0]), batchv1.JobComplete)
+	same(t, "state", "succeeded", w.stateOf("c", reconciletest.Start.Add(time.Hour)))
+	same(t, "CronJobHistories after a retry", 1, len(w.histories.All()))
+
+	// Clients from before pipelines reject a ledger that has results.
+	header, _, _ := strings.Cut(w.cron().Annotations[spec.LedgerAnnotation], ";")
+	if words := strings.Fields(header); slices.ContainsFunc(words[2:], func(word string) bool { return strings.ContainsAny(word[:1], "RSX") }) {
+		t.Errorf("the ledger has results: %s", header)
+	}
 }
 
 func TestAMisspelledStartConditionHoldsTheRuns(t *testing.T) {

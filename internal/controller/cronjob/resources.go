@@ -16,7 +16,7 @@ import (
 	"github.com/drover-dev/drover/internal/apis/drover/v1alpha1"
 	"github.com/drover-dev/drover/internal/controller/informers"
 	"github.com/drover-dev/drover/internal/controller/reconcile"
-	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
 	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/kubeclient/droverclient"
 )
@@ -31,6 +31,7 @@ type resourceAPI[T any] interface {
 	Update(ctx context.Context, object T) (T, error)
 	UpdateStatus(ctx context.Context, object T) (T, error)
 	Patch(ctx context.Context, namespace, name string, patch []byte) (T, error)
+	DeleteIfUnchanged(ctx context.Context, object T) error
 }
 
 // resource is the client and the cache of a resource of drover.dev.
@@ -69,6 +70,13 @@ func (c *Controller[C, J]) watchResources(kube kubernetes.Interface) error {
 	if err := errors.Join(historyErr, backfillErr, backfills.AddIndexers(c.kind.backfillIndexers())); err != nil {
 		return fmt.Errorf("watching the resources of drover.dev: %w", err)
 	}
+	c.namespaceUID = func(ctx context.Context, name string) (types.UID, error) {
+		namespace, err := kube.CoreV1().Namespaces().Get(ctx, name, metav1.GetOptions{})
+		if err != nil {
+			return "", err
+		}
+		return namespace.UID, nil
+	}
 	c.synced = append(c.synced, histories.Settled, backfills.Settled)
 	c.runResources = append(c.runResources, histories.Start, backfills.Start)
 	return nil
@@ -86,6 +94,9 @@ func watchResource[C, J apiObject, T droverclient.Object](c *Controller[C, J], c
 		for _, b := range c.backfills.cache.List() { // also those without a CronJob
 			c.backfillChanged(b.(*v1alpha1.Backfill))
 		}
+		for _, h := range c.histories.cache.List() {
+			c.historyChanged(h.(*v1alpha1.CronJobHistory))
+		}
 	})
 	*r = resource[T]{api: client, cache: informer.GetIndexer(), in: informer.In}
 	_, err := informer.AddEventHandler(reconcile.HandlerOf(changed, func(_, after T) { changed(after) }, changed))
@@ -93,16 +104,18 @@ func watchResource[C, J apiObject, T droverclient.Object](c *Controller[C, J], c
 }
 
 func (c *Controller[C, J]) historyChanged(h *v1alpha1.CronJobHistory) {
-	if ref := metav1.GetControllerOfNoCopy(h); ref != nil && ref.APIVersion == c.kind.apiVersion {
-		key := h.Namespace + "/" + ref.Name
-		if state := c.states.Get(key); state != nil {
-			if _, exists, _ := c.histories.cache.Get(h); !exists {
-				state.history.Reset()
-			}
-		}
-		c.queue.AddWithPriority(key, reconcile.Low, 0)
-		c.cfg.Dependencies.changed(c.stepKey(key), reconcile.Normal)
+	name, volcano := spec.HistoryTarget(h)
+	if volcano != c.kind.volcano {
+		return
 	}
+	key := h.Namespace + "/" + name
+	if state := c.states.Get(key); state != nil {
+		if _, exists, _ := c.histories.cache.Get(h); !exists {
+			state.history.Reset()
+		}
+	}
+	c.queue.AddWithPriority(key, reconcile.Low, 0)
+	c.cfg.Dependencies.changed(c.stepKey(key), reconcile.Normal)
 }
 
 func (c *Controller[C, J]) backfillChanged(b *v1alpha1.Backfill) {
@@ -149,12 +162,12 @@ func (s *cronState[C]) rememberBackfill(b *v1alpha1.Backfill) {
 	s.backfills[b.UID] = b
 }
 
-// writeHistory brings the CronJobHistory up to date; see cronjob.NextHistory for ledger.
+// writeHistory brings the CronJobHistory up to date; see cronjob.Memory.History for ledger.
 func (s *cronSync[C, J]) writeHistory(ctx context.Context, ledger string) error {
 	if s.c.histories.in(s.facts.Namespace) != informers.Available {
 		return nil
 	}
-	next := cronjob.NextHistory(s.facts, s.role, ledger)
+	next := s.state.memory.History(s.facts, s.role, ledger)
 	if next == nil {
 		return nil
 	}
@@ -165,10 +178,15 @@ func (s *cronSync[C, J]) writeHistory(ctx context.Context, ledger string) error 
 		}
 		write, next.ResourceVersion = s.c.histories.api.Update, s.history.ResourceVersion
 	}
+	if err := s.c.keepBeyondCronJob(ctx, next); err != nil {
+		return err
+	}
 	stored, err := write(ctx, next)
 	if err == nil {
 		s.state.history.RecordWrite(stored)
 		s.attach()
+		s.state.decidedRuns = record.RunsText(s.facts)
+		s.c.cfg.Dependencies.changed(s.c.stepKey(s.key), reconcile.Normal)
 		return nil
 	}
 	if reconcile.IsGone(err) { // a conflict, or the object was created or deleted

@@ -38,6 +38,7 @@ type cronState[C apiObject] struct {
 	// The remaining fields belong to the worker that syncs the key.
 
 	decided       string // resource version that the last decision covers
+	decidedRuns   string // and the stored record of runs, which a sync must read before it replaces it
 	rules         *spec.Rules
 	rulesFrom     rulesSource
 	memory        cronjob.Memory

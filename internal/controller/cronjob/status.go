@@ -27,8 +27,20 @@ const (
 	flushTimeout = 3 * time.Second
 )
 
-// writeIfDue writes a changed status at once, and plans the write of less urgent changes.
+// writeIfDue writes a changed status and a changed record of runs at once, and plans the write of less urgent changes.
 func (s *cronSync[C, J]) writeIfDue(ctx context.Context) error {
+	if err := s.writeStatusIfDue(ctx); err != nil || s.role == spec.Observer {
+		return err
+	}
+	before := s.history
+	err := s.writeHistory(ctx, "")
+	if s.history != before && s.state.afterWrite {
+		s.c.invalidate(s.key, reconcile.Normal)
+	}
+	return err
+}
+
+func (s *cronSync[C, J]) writeStatusIfDue(ctx context.Context) error {
 	r := s.state.memory.Record(s.facts, s.c.kind.options)
 	planned := s.state.writeAt
 	s.state.writeAt = time.Time{}

@@ -62,7 +62,7 @@ func (c *Controller[C, J]) syncCronJob(ctx context.Context, key string) error {
 		c.states.Delete(key)
 		c.alarms.set(alarm{key: key})
 		if _, exists := c.cached(key); !exists {
-			return c.reportMissingCronJob(ctx, key)
+			return cmp.Or(c.reportMissingCronJob(ctx, key), c.expireHistory(ctx, key))
 		}
 		return nil
 	}
@@ -132,7 +132,8 @@ func (c *Controller[C, J]) beginSync(key string) *cronSync[C, J] {
 func (s *cronSync[C, J]) decide(ctx context.Context) error {
 	state, now := s.state, s.c.clock.Now()
 	due := !state.wakeAt.IsZero() && !state.wakeAt.After(now)
-	if !state.stale.Swap(false) && !due && state.decided == s.cron.GetResourceVersion() && s.role != spec.Observer {
+	unchanged := state.decided == s.cron.GetResourceVersion() && state.decidedRuns == record.RunsText(s.facts)
+	if !state.stale.Swap(false) && !due && unchanged && s.role != spec.Observer {
 		return nil
 	}
 	state.decided = "" // so that a retry decides again
@@ -161,7 +162,7 @@ func (s *cronSync[C, J]) decide(ctx context.Context) error {
 	if len(deleted) > 0 && record.Stored(s.facts) == "" && s.role == spec.Sole {
 		s.c.invalidate(s.key, reconcile.Low) // without these Jobs the ledger can no longer be derived, and must be written
 	}
-	state.decided, state.afterWrite = s.cron.GetResourceVersion(), plan.AfterStore
+	state.decided, state.decidedRuns, state.afterWrite = s.cron.GetResourceVersion(), record.RunsText(s.facts), plan.AfterStore
 	for _, e := range slices.Concat(plan.Events, a.Events) {
 		if ctx.Err() == nil || e.Reason != "FailedCreate" { // a shutdown cancels the requests that wait
 			s.c.events.Event(s.cron, e.Type, e.Reason, e.Message)
@@ -182,7 +183,7 @@ func (s *cronSync[C, J]) observe(now time.Time) cronjob.Observed {
 		CronJob: s.facts, Rules: state.rules, Memory: state.memory, Now: now, Awake: *c.awake.Load(), Options: c.kind.options,
 		Children: c.cachedJobs(s.facts), Steps: c.cfg.Dependencies.in(s.facts.Namespace), HasDependents: c.cfg.Dependencies.hasDependents(c.stepKey(s.key)),
 	}
-	o.CannotStore = s.role == spec.Observer && c.histories.in(s.facts.Namespace) == informers.Missing
+	o.NoHistory = c.histories.in(s.facts.Namespace) == informers.Missing
 	if state.since.After(o.Awake) {
 		o.Awake = state.since
 	}

@@ -83,6 +83,7 @@ func (w *cronWorld) start() {
 	}
 	w.c = newController(batchCronKind(), w.cfg, auditedCronAPI{simulatedCronAPI{w.cluster}, w}, w, w.clock, slog.New(slog.DiscardHandler))
 	w.c.holds = simulatedCronAPI{w.cluster}
+	w.c.namespaceUID = func(_ context.Context, name string) (types.UID, error) { return types.UID("namespace-" + name), nil }
 	w.retries = newAlarms()
 	w.cronCache = cache.NewIndexer(cache.MetaNamespaceKeyFunc, cache.Indexers{})
 	w.jobCache = cache.NewIndexer(cache.MetaNamespaceKeyFunc, batchCronKind().indexers())

@@ -3,26 +3,33 @@
 package cronjob
 
 import (
+	"fmt"
 	"slices"
 	"time"
 )
 
 // This file is a reference model of docs/pipelines.md. It shares no code with the product: it finds scheduled times by reading a
-// wall clock, keeps every run forever, and decides all steps at once, upstreams first.
+// wall clock, keeps every run and attempt forever, and decides all steps at once, upstreams first.
 
-// modelTick is the resolution of the simulation. Every schedule, run time and deadline is a multiple of it.
+// modelTick is the resolution of the simulation. Every scheduled time is a multiple of it.
 const modelTick = 30 * time.Minute
 
 type modelStep struct {
-	name, zone   string
-	hour, minute int
-	dstOnce      bool     // otherwise a skipped local time does not run, and a repeated one runs twice
-	skipDays     []string // MM-DD
-	after        []modelNeed
-	catchUpAll   bool
-	deadline     time.Duration // 0: none
+	name       string
+	zone       *time.Location
+	minute     int      // of the day
+	dstOnce    bool     // otherwise a skipped local time does not run, and a repeated one runs twice
+	skipDays   []string // MM-DD
+	after      []modelNeed
+	catchUpAll bool
+	deadline   time.Duration // 0: none
+	keep       int32         // both history limits
 
-	runs []*modelRun // every scheduled time of the simulation
+	exists   bool
+	runs     []*modelRun // every scheduled time so far, each under the schedule of its day
+	decided  int         // the schedule is done with the runs before this index
+	dropped  []time.Time // the clock changes that jumped over its time
+	backfill *modelBackfill
 }
 
 type modelNeed struct {
@@ -31,90 +38,286 @@ type modelNeed struct {
 }
 
 type modelRun struct {
-	due     time.Time
-	skipped bool   // by the calendar
-	outcome string // "" until the controller has seen the time
-
-	active            int // Jobs
-	succeeded, failed bool
+	step     *modelStep
+	due      time.Time
+	outcome  string          // what the schedule did; "" until the controller has seen the time
+	attempts []*modelAttempt // oldest first
+	// requested is set while a backfill has yet to start the run, and blocked once it has given up because of an upstream.
+	requested, blocked bool
+	inBackfillRange    bool
+	// interrupted is set if the run waited while its CronJob or an upstream did not exist.
+	interrupted bool
 }
 
-// The outcomes of the model.
+type modelAttempt struct {
+	run      *modelRun
+	job      string
+	state    string
+	backfill *modelBackfill
+}
+
+// The outcomes of the schedule.
 const (
 	modelWaiting    = "waiting"
 	modelStarted    = "started"
 	modelMissed     = "missed"
 	modelCalendar   = "skipped: calendar"
 	modelDependency = "skipped: dependency"
+	modelElsewhere  = "skipped: done elsewhere"
+	modelAbsent     = "absent" // the CronJob did not exist
 )
 
-// schedule lists the step's runs. Those of its upstreams must be known.
-func (s *modelStep) schedule(from, until time.Time, zone *time.Location) {
-	minuteOf := func(t time.Time) int { return t.In(zone).Hour()*60 + t.In(zone).Minute() }
-	wanted, lastDay := s.hour*60+s.minute, ""
-	for t := from; t.Before(until); t = t.Add(modelTick) {
-		day := t.In(zone).Format("01-02")
-		jumpedOver := minuteOf(t.Add(-modelTick)) < wanted && wanted < minuteOf(t)
-		if s.dstOnce && day == lastDay || minuteOf(t) != wanted && (!s.dstOnce || !jumpedOver) {
+// The states of a run are these, modelWaiting and modelMissed. An attempt has one of the first four.
+const (
+	modelRunning   = "running"
+	modelSucceeded = "succeeded"
+	modelFailed    = "failed"
+	modelUnknown   = "unknown"
+	modelSkipped   = "skipped"
+)
+
+func (r *modelRun) String() string {
+	return fmt.Sprintf("%s for %s", r.step.name, r.due.Format(time.RFC3339))
+}
+
+// state lets the newest attempt decide.
+func (r *modelRun) state() string {
+	switch {
+	case r.requested:
+		return modelWaiting
+	case r.blocked:
+		return modelSkipped
+	case len(r.attempts) > 0:
+		return r.attempts[len(r.attempts)-1].state
+	case r.outcome == "", r.outcome == modelWaiting:
+		return modelWaiting
+	case r.outcome == modelMissed:
+		return modelMissed
+	case r.outcome == modelAbsent:
+		return modelUnknown
+	}
+	return modelSkipped
+}
+
+// isOpen reports whether the run can finish without a user's action.
+func (r *modelRun) isOpen() bool { return r.state() == modelWaiting || r.state() == modelRunning }
+
+// isBusy reports whether the run has a requested or unfinished attempt.
+func (r *modelRun) isBusy() bool { return r.requested || r.state() == modelRunning }
+
+// hasFailed reports whether "backfill --failed" selects the run.
+func (r *modelRun) hasFailed() bool { return r.state() == modelFailed || r.blocked && !r.requested }
+
+func (r *modelRun) attempt(job string) *modelAttempt {
+	a := &modelAttempt{run: r, job: job, state: modelRunning}
+	r.attempts, r.requested, r.blocked = append(r.attempts, a), false, false
+	return a
+}
+
+// readClock reports whether a daily schedule fires at t, and whether the clock has just jumped over its time.
+func (s *modelStep) readClock(minute int, t time.Time) (fires, jumpedOver bool) {
+	minuteAt := func(t time.Time) int {
+		h, m, _ := t.In(s.zone).Clock()
+		return h*60 + m
+	}
+	now := minuteAt(t)
+	if now == minute {
+		return !s.dstOnce || minuteAt(t.Add(-time.Hour)) != minute, false
+	}
+	jumpedOver = minuteAt(t.Add(-modelTick)) < minute && minute < now
+	return jumpedOver && s.dstOnce, jumpedOver
+}
+
+// advanceTo adds the run that is due at a tick, if any.
+func (s *modelStep) advanceTo(now time.Time) {
+	switch fires, jumpedOver := s.readClock(s.minute, now); {
+	case fires && s.exists:
+		s.runs = append(s.runs, &modelRun{step: s, due: now})
+	case fires:
+		s.runs = append(s.runs, &modelRun{step: s, due: now, outcome: modelAbsent})
+	case jumpedOver:
+		s.dropped = append(s.dropped, now)
+	}
+}
+
+// between returns the runs of a range, both ends included.
+func (s *modelStep) between(from, to time.Time) []*modelRun {
+	index := func(t time.Time) int {
+		i, _ := slices.BinarySearchFunc(s.runs, t, func(r *modelRun, t time.Time) int { return r.due.Compare(t) })
+		return i
+	}
+	first := index(from)
+	return s.runs[first:max(first, index(to.Add(time.Second)))]
+}
+
+// at returns the run of a scheduled time, or nil.
+func (s *modelStep) at(due time.Time) *modelRun {
+	if runs := s.between(due, due); len(runs) > 0 {
+		return runs[0]
+	}
+	return nil
+}
+
+// onSkippedDate reports whether the calendar skips the run, or an upstream's run for the same instant.
+func (r *modelRun) onSkippedDate() bool {
+	if slices.Contains(r.step.skipDays, r.due.In(r.step.zone).Format("01-02")) {
+		return true
+	}
+	return slices.ContainsFunc(r.step.after, func(n modelNeed) bool {
+		up := n.step.at(r.due)
+		return n.step.exists && up != nil && up.onSkippedDate()
+	})
+}
+
+// match returns the upstream run that a run for due needs. It returns nil if a clock change has dropped it.
+func (n modelNeed) match(due time.Time) *modelRun {
+	for _, up := range slices.Backward(n.step.between(time.Time{}, due)) {
+		if up.due.Before(due) && up.onSkippedDate() {
 			continue
 		}
-		lastDay = day
-		inherited := slices.ContainsFunc(s.after, func(n modelNeed) bool {
-			return slices.ContainsFunc(n.step.runs, func(r *modelRun) bool { return r.due.Equal(t) && r.skipped })
-		})
-		s.runs = append(s.runs, &modelRun{due: t, skipped: inherited || slices.Contains(s.skipDays, day)})
+		if slices.ContainsFunc(n.step.dropped, func(t time.Time) bool { return t.After(up.due) && !t.After(due) }) {
+			return nil
+		}
+		return up
 	}
+	panic("the model has no run of " + n.step.name)
 }
 
-// latestRun returns the latest run at or before t that is not skipped by the calendar.
-func (s *modelStep) latestRun(t time.Time) *modelRun {
-	for _, r := range slices.Backward(s.runs) {
-		if !r.due.After(t) && !r.skipped {
-			return r
-		}
-	}
-	return &modelRun{outcome: modelMissed}
+func (n modelNeed) isMetBy(up *modelRun) bool {
+	return up.state() == modelSucceeded || n.finished && up.state() == modelFailed
 }
 
-// decide updates the runs as a running controller does, and returns those that start.
-func (s *modelStep) decide(now time.Time) (starts []*modelRun) {
-	blocked := false
-	for i, r := range s.runs {
-		if r.due.After(now) {
-			break
+// modelVerdict is the state of a run's dependencies.
+type modelVerdict struct {
+	met      bool
+	closed   bool // an upstream run cannot finish without a user's action
+	hopeless bool // one was skipped for its own dependencies, or dropped by a clock change
+	missing  bool // an upstream does not exist
+}
+
+func (r *modelRun) upstreams() modelVerdict {
+	v := modelVerdict{met: true}
+	for _, need := range r.step.after {
+		switch up := need.match(r.due); {
+		case !need.step.exists:
+			v.met, v.missing = false, true
+		case up == nil:
+			v.met, v.closed, v.hopeless = false, true, true
+		case !need.isMetBy(up):
+			v.met = false
+			v.closed = v.closed || !up.isOpen()
+			v.hopeless = v.hopeless || up.state() == modelSkipped && (up.blocked || up.outcome == modelDependency)
 		}
+	}
+	return v
+}
+
+// decide updates the runs as a running controller does, and returns those that it starts and those that it gives up. Where the
+// documents permit both waiting and giving up, gaveUp says which the product has chosen.
+func (s *modelStep) decide(now time.Time, gaveUp func(*modelRun) bool) (starts, skips []*modelRun) {
+	held := false
+	for i := s.decided; i < len(s.runs) && s.exists; i++ {
+		r := s.runs[i]
 		if r.outcome != "" && r.outcome != modelWaiting {
+			if i == s.decided {
+				s.decided++
+			}
 			continue
 		}
-		superseded := !s.runs[i+1].due.After(now)
+		later := s.runs[i+1:]
+		superseded := slices.ContainsFunc(later, func(next *modelRun) bool { return next.outcome != modelAbsent })
 		expired := superseded && !s.catchUpAll || s.deadline > 0 && now.Sub(r.due) > s.deadline
-		met, possible, propagated := s.upstreams(r.due)
+		v := r.upstreams()
+		r.interrupted = r.interrupted || v.missing
 		switch {
-		case r.skipped:
+		case len(r.attempts) > 0:
+			r.outcome = modelElsewhere
+		case r.onSkippedDate() && (r.outcome == "" || !expired):
 			r.outcome = modelCalendar
 		case expired && r.outcome == "":
 			r.outcome = modelMissed
-		case expired, propagated, superseded && !possible && !blocked:
-			r.outcome = modelDependency
-		case met && !blocked:
+		case expired, v.hopeless, superseded && v.closed && !held:
+			r.outcome, skips = modelDependency, append(skips, r)
+		case len(later) > 0 && (r.interrupted || v.closed) && gaveUp(r):
+			// Its next scheduled time has come, and it has waited for a CronJob that did not exist or behind another run.
+			r.outcome, skips = modelDependency, append(skips, r)
+		case v.met && !held:
 			r.outcome, starts = modelStarted, append(starts, r)
-			r.active++
 		default:
-			r.outcome, blocked = modelWaiting, true
+			r.outcome, held = modelWaiting, true
 		}
 	}
-	return starts
+	return starts, skips
 }
 
-// upstreams reports whether all needs of a run are met, whether they still can be, and whether one was skipped for its own needs.
-func (s *modelStep) upstreams(due time.Time) (met, possible, propagated bool) {
-	met, possible = true, true
-	for _, need := range s.after {
-		if up := need.step.latestRun(due); !up.succeeded && (!need.finished || !up.failed) {
-			met = false
-			possible = possible && (up.active > 0 || up.outcome == modelWaiting)
-			propagated = propagated || up.outcome == modelDependency
+// modelBackfill is a backfill that a user has requested. The documents leave the order of its starts open, so the model checks what
+// the product does, and that it leaves nothing undone.
+type modelBackfill struct {
+	name        string
+	parallel    int
+	ignoreAfter bool
+	size        int
+	pending     []*modelRun
+	attempts    []*modelAttempt
+	deleted     bool
+}
+
+func (b *modelBackfill) count(state string) (n int) {
+	for _, a := range b.attempts {
+		if a.state == state {
+			n++
 		}
 	}
-	return met, possible, propagated
+	return n
+}
+
+func (b *modelBackfill) inProgress() bool {
+	return b != nil && !b.deleted && len(b.pending)+b.count(modelRunning) > 0
+}
+
+func (b *modelBackfill) verdict(r *modelRun) modelVerdict {
+	if b.ignoreAfter {
+		return modelVerdict{met: true}
+	}
+	return r.upstreams()
+}
+
+func (b *modelBackfill) drop(r *modelRun) {
+	b.pending = slices.DeleteFunc(b.pending, func(other *modelRun) bool { return other == r })
+	r.requested = false
+}
+
+func (b *modelBackfill) cancel() {
+	for len(b.pending) > 0 {
+		b.drop(b.pending[0])
+	}
+}
+
+// overdue returns a pending run that should have started or been given up, or nil. A date that waits for its upstream may take
+// one of the parallel slots, but must not hold the others.
+func (b *modelBackfill) overdue() *modelRun {
+	free := b.parallel - b.count(modelRunning)
+	for i, r := range b.pending {
+		if v := b.verdict(r); i < free && (v.met || v.closed && i == 0) {
+			return r
+		}
+	}
+	return nil
+}
+
+// lacking adds to found the upstream runs, direct or not, that --with-upstream must run for r. It returns false if one cannot run.
+func (r *modelRun) lacking(found map[*modelRun]bool) (possible bool) {
+	possible = true
+	for _, need := range r.step.after {
+		switch up := need.match(r.due); {
+		case up == nil, !need.step.exists:
+			possible = false
+		case !need.isMetBy(up) && up.state() != modelRunning:
+			if !up.isOpen() {
+				found[up] = true
+			}
+			possible = up.lacking(found) && possible
+		}
+	}
+	return possible
 }

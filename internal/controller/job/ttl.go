@@ -10,8 +10,10 @@ import (
 	"k8s.io/client-go/kubernetes"
 
 	"github.com/drover-dev/drover/internal/controller/reconcile"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/core/job"
 	"github.com/drover-dev/drover/internal/core/run"
+	"github.com/drover-dev/drover/internal/kubeclient/droverclient"
 )
 
 func (c *Controller) newTTL(queue reconcile.Queue) *reconcile.TTL[*batchv1.Job] {
@@ -33,7 +35,7 @@ func recordedByCronJob(client kubernetes.Interface) func(context.Context, *batch
 		if err != nil {
 			return false, err
 		}
-		return reconcile.CronJobRecords(cron, cron.Status.Active, cron.Status.LastScheduleTime, j), nil
+		return reconcile.CronJobRecords(ctx, droverclient.Histories(client).Get, spec.FromBatch(cron), spec.ChildFromBatch(j))
 	}
 }
 

@@ -6,16 +6,13 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"slices"
 	"sync"
 	"time"
 
-	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/clock"
 
-	"github.com/drover-dev/drover/internal/core/cronjob/record"
 	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 )
 
@@ -137,21 +134,6 @@ func (t *TTL[T]) deferForOwner(ctx context.Context, object T, expiry time.Time) 
 
 // FromWatchCache reads an object cheaply but possibly stale. That suits TTL.Recorded, which only changes to true.
 var FromWatchCache = metav1.GetOptions{ResourceVersion: "0"}
-
-// CronJobRecords reports whether a CronJob's status shows that its finished Job has run: it has reached the Job's scheduled
-// time and no longer lists it as active. Manual and backfill Jobs do not move lastScheduleTime. In a pipeline, the
-// ledger must also have the result, which downstream runs need.
-func CronJobRecords(cron metav1.Object, active []corev1.ObjectReference, lastSchedule *metav1.Time, j metav1.Object) bool {
-	if !record.ResultStored(cron, j) {
-		return false
-	}
-	if !metav1.IsControlledBy(j, cron) {
-		return true
-	}
-	due, backfill := spec.ParseJobName(cron.GetName(), j.GetName())
-	reached := due.IsZero() || backfill || lastSchedule != nil && !lastSchedule.Time.Before(due)
-	return reached && !slices.ContainsFunc(active, func(ref corev1.ObjectReference) bool { return ref.UID == j.GetUID() })
-}
 
 // checkExpiry reports whether an object has expired. One that expires later is enqueued for that time.
 func (t *TTL[T]) checkExpiry(object T) (at time.Time, expired bool) {

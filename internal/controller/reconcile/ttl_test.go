@@ -14,6 +14,8 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/clock"
+
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 )
 
 func TestExpiredJobWaitsForItsOwner(t *testing.T) {
@@ -76,8 +78,10 @@ func TestCronJobRecords(t *testing.T) {
 		"the CronJob was recreated":         {"c-29539441", nil, nil, nil, true},
 	} {
 		j := &batchv1.Job{ObjectMeta: metav1.ObjectMeta{Name: tc.job, UID: "job", OwnerReferences: tc.owner}}
-		if got := CronJobRecords(cron, tc.active, tc.lastSchedule, j); got != tc.want {
-			t.Errorf("%s: got %t, want %t", name, got, tc.want)
+		cron.Status = batchv1.CronJobStatus{Active: tc.active, LastScheduleTime: tc.lastSchedule}
+		// Without a record of runs, no CronJobHistory is read.
+		if got, err := CronJobRecords(t.Context(), nil, spec.FromBatch(cron), spec.ChildFromBatch(j)); got != tc.want || err != nil {
+			t.Errorf("%s: got %t, %v, want %t", name, got, err, tc.want)
 		}
 	}
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/drover-dev/drover/internal/controller/reconcile"
 	"github.com/drover-dev/drover/internal/core/vcjob"
 	"github.com/drover-dev/drover/internal/core/vcjob/plugin"
+	"github.com/drover-dev/drover/internal/kubeclient/droverclient"
 	"github.com/drover-dev/drover/internal/kubeclient/volcano/client"
 )
 
@@ -95,7 +96,7 @@ func New(cfg Config, kube kubernetes.Interface, vc *client.Client, kubeCaches *i
 		cfg.Gate = gate.New(kube, c)
 	}
 	vj := newController(cfg, apiClient{kube, vc}, events, c, log)
-	vj.ttl.Recorded = gate.AndByDependents(recordedByOwner(vc), cfg.Gate)
+	vj.ttl.Recorded = gate.AndByDependents(recordedByOwner(vc, droverclient.Histories(kube).Get), cfg.Gate)
 	pods := kubeCaches.Pods()
 	if _, exists := pods.GetIndexer().GetIndexers()[informers.PodsOfJob]; !exists {
 		if err := pods.AddIndexers(informers.PodIndexers); err != nil {

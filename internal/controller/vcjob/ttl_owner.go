@@ -9,12 +9,13 @@ import (
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/apis/volcano/flow"
 	"github.com/drover-dev/drover/internal/controller/reconcile"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/core/run"
 	"github.com/drover-dev/drover/internal/kubeclient/volcano/client"
 )
 
 // recordedByOwner returns the reconcile.TTL.Recorded function for Jobs of a JobFlow or a Volcano CronJob.
-func recordedByOwner(vc *client.Client) func(context.Context, *batch.Job) (bool, error) {
+func recordedByOwner(vc *client.Client, histories reconcile.HistoryReader) func(context.Context, *batch.Job) (bool, error) {
 	return func(ctx context.Context, j *batch.Job) (bool, error) {
 		owner, cron := run.OwnerOf(j), run.CronJobOf(j)
 		switch {
@@ -32,7 +33,7 @@ func recordedByOwner(vc *client.Client) func(context.Context, *batch.Job) (bool,
 			if err != nil {
 				return false, err
 			}
-			return reconcile.CronJobRecords(c, c.Status.Active, c.Status.LastScheduleTime, j), nil
+			return reconcile.CronJobRecords(ctx, histories, spec.FromVolcano(c), spec.ChildFromVolcano(j))
 		}
 		return true, nil
 	}

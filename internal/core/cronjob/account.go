@@ -74,14 +74,7 @@ func Account(o Observed, p Plan, out Outcomes) Accounting {
 	lost := a.ledger.Losses(o.Rules)
 	a.out.Missed, a.out.Skipped = max(0, lost.Missed-p.lost.Missed), max(0, lost.Skipped-p.lost.Skipped)
 	a.out.Summary = summarize(o, a.m.pending.Apply(o.CronJob.Status), &a.ledger)
-	a.ledger.Trim(max(o.Options.LedgerSize, minLedger))
-	a.m.ledger = a.ledger.Encode(o.CronJob.UID)
-	a.m.isDerivable = isDerivable(&a.ledger, o)
-	if a.m.ledger == a.m.stored {
-		a.m.ledger = a.m.stored // share the string with the cache
-	} else if a.ledger.Results.Kept || o.Rules.HasStartConditions() {
-		a.m.urgent = true // dependents decide on the stored ledger
-	}
+	a.m.remember(&a.ledger, o)
 	a.out.Memory = a.m
 	return a.out
 }
@@ -284,6 +277,9 @@ func (a *account) recordJob(s spec.Start, job *spec.Child, at time.Time) {
 
 // recordFailure records why a scheduled time has not started.
 func (a *account) recordFailure(due time.Time, why string) {
+	if a.ledger.IsCarried(a.ledger.Find(due)) {
+		return // only a waiting entry is retried after its schedule has changed; the event has the error
+	}
 	// Without the Job's name, repeated failures with one cause merge into one entry.
 	name := a.o.CronJob.Name
 	why = strings.ReplaceAll(why, spec.JobName(name, due), name+"-…")

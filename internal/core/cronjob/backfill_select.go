@@ -15,10 +15,14 @@ import (
 	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 )
 
-// SkipCalendar is the BackfillTime.Skip of a time on a skipped date.
-const SkipCalendar = "on a skipped date"
-
-const skipLeftToSchedule = "left to the schedule, which can still start it"
+// The values of BackfillTime.Skip that a rerun does not override.
+const (
+	SkipCalendar    = "on a skipped date"
+	SkipClockChange = "an upstream lost its scheduled time to a clock change"
+	// A request joins these two: the run already has its attempt, or is about to.
+	SkipRunning        = "still running"
+	SkipLeftToSchedule = "left to the schedule, which can still start it"
+)
 
 // BackfillTime is one scheduled time in the range of a request.
 type BackfillTime struct {
@@ -62,7 +66,8 @@ func selectRuns(o Observed, req backfill.Request, name string) (backfill.State, 
 	c := o.CronJob
 	o.Awake = time.Time{} // a controller must select what a command has predicted
 	d := replay(o)
-	times, err := d.requestedTimes(&req)
+	g, step := d.pipeline()
+	times, err := d.requestedTimes(step, &req)
 	if err != nil {
 		return backfill.State{}, nil, err
 	}
@@ -74,8 +79,7 @@ func selectRuns(o Observed, req backfill.Request, name string) (backfill.State, 
 	records := backfill.Records(c)
 	whyNot := d.whyNotBackfill
 	if req.Times != nil {
-		step := acceptedStep(o)
-		whyNot = func(due time.Time) string { return whyNotRepeat(step, due) }
+		whyNot = whyNotRepeat
 	}
 	if req.Rerun || req.Times != nil {
 		records = slices.DeleteFunc(records, func(r v1alpha1.BackfillRecord) bool { return name == "" || r.Name != name })
@@ -85,13 +89,19 @@ func selectRuns(o Observed, req backfill.Request, name string) (backfill.State, 
 	plan := make([]BackfillTime, len(times))
 	for i, due := range times {
 		plan[i].Due = due
-		switch {
+		switch run := step.Unrequested(due); {
 		case !req.IgnoreCalendar && d.isSkippedDate(due):
 			plan[i].Skip = SkipCalendar
+		case run.State == record.RunRunning:
+			plan[i].Skip = SkipRunning
+		case req.Rerun && !req.IgnoreAfter && run.IsOpen() && d.isLeftToSchedule(due):
+			plan[i].Skip = SkipLeftToSchedule
+		case !req.IgnoreAfter && hasNoInput(g.Check(step, due)):
+			plan[i].Skip = SkipClockChange
 		case backfill.Covers(records, due):
 			plan[i].Skip = "covered by an earlier backfill"
 		case !req.Rerun:
-			plan[i].Skip = whyNot(due)
+			plan[i].Skip = whyNot(due, run)
 		}
 		if plan[i].Skip == "" {
 			plan[i].Job, b.Pending = b.JobName(c.Name, due), append(b.Pending, due)
@@ -100,6 +110,8 @@ func selectRuns(o Observed, req backfill.Request, name string) (backfill.State, 
 	b.Skipped = len(times) - len(b.Pending)
 	return b, plan, nil
 }
+
+func hasNoInput(v graph.Verdict) bool { return v.Cause != nil && v.Cause.Reason == record.CauseClock }
 
 // nextBackfillID returns an unused ID for the Backfill of that name. Jobs can outlive every other record of their backfill.
 func nextBackfillID(o Observed, name string) int {
@@ -121,8 +133,8 @@ func nextBackfillID(o Observed, name string) int {
 }
 
 // requestedTimes lists the scheduled times of a request, whose range may begin before the CronJob was created.
-func (d *decision) requestedTimes(req *backfill.Request) ([]time.Time, error) {
-	s, from, to := d.r.Schedule, req.From, req.To
+func (d *decision) requestedTimes(step *graph.Step, req *backfill.Request) ([]time.Time, error) {
+	s := d.r.Schedule
 	if err := cmp.Or(d.r.ZoneErr, d.r.ParseErr); err != nil {
 		return nil, fmt.Errorf("reading the schedule: %w", err)
 	}
@@ -135,38 +147,48 @@ func (d *decision) requestedTimes(req *backfill.Request) ([]time.Time, error) {
 		}
 		return slices.CompactFunc(slices.Clone(req.Times), func(a, b time.Time) bool { return spec.Minute(a) == spec.Minute(b) }), nil
 	}
-	due := s.Next(from.Add(-1))
-	if period := s.Every(); period > 0 { // keep the phase of the regular runs
-		due = from.Add((d.anchor().Sub(from)%period + period) % period)
-	}
 	var times []time.Time
-	for ; !due.IsZero() && !due.After(to); due = s.Next(due) {
+	for due := range step.Backfillable(req.From, req.To) {
 		if !req.Covers(due) {
 			continue
 		}
 		if len(times) == backfill.MaxRuns {
 			return nil, fmt.Errorf("%w: end it before %s", errTooManyRuns, spec.FormatTime(due))
 		}
-		times = append(times, due.UTC())
+		times = append(times, due)
 	}
 	return times, nil
 }
 
 // whyNotBackfill returns why running a scheduled time could repeat it, or "".
-func (d *decision) whyNotBackfill(due time.Time) string {
+func (d *decision) whyNotBackfill(due time.Time, run record.Run) string {
 	t, last := d.ledger.Find(due), d.status.LastSchedule
+	_, step := d.pipeline()
+	attempted := len(step.Attempts(due)) > 0 || run.State == record.RunSucceeded || run.State == record.RunFailed
 	switch {
-	case d.ledger.Started(due), due.Equal(last), slices.ContainsFunc(d.sorted, func(j *spec.Child) bool { return j.Due.Equal(due) }),
-		d.ledger.Results.Has(due, spec.Failed):
+	case attempted, d.ledger.Started(due), due.Equal(last):
 		return "already ran"
-	case t == nil && due.After(d.o.CronJob.Created) && due.Before(last), t != nil && (t.Outcome == record.SkippedElsewhere || t.Outcome == record.Unobserved):
+	case t == nil && due.After(d.o.CronJob.Created) && due.Before(last), step.Ledger.Results.Unknown.Has(due),
+		t != nil && (t.Outcome == record.SkippedElsewhere || t.Outcome == record.Unobserved):
 		return "may have run: not in the run history"
-	case t.IsFinal():
-		return ""
-	case due.After(d.anchor()) && !d.tooLate(due) && (t != nil && d.r.Queues() && d.waits(t) || !due.Before(d.sinceLastStart().Last) && d.mayCatchUp(t)):
-		return skipLeftToSchedule
+	case d.isLeftToSchedule(due):
+		return SkipLeftToSchedule
 	}
 	return ""
+}
+
+// isLeftToSchedule reports whether the schedule can still start a time.
+func (d *decision) isLeftToSchedule(due time.Time) bool {
+	t := d.ledger.Find(due)
+	switch {
+	case t.IsFinal(), d.tooLate(due):
+		return false
+	case d.ledger.IsCarried(t):
+		return true
+	case !due.After(d.anchor()), !due.After(d.ledger.Origin) && d.ledger.Results.Kept && d.isStep():
+		return false
+	}
+	return t != nil && d.r.Queues() && d.waits(t) || !due.Before(d.sinceLastStart().Last) && d.mayCatchUp(t)
 }
 
 // mayCatchUp reports whether the latest scheduled time can still start. Its ledger entry t may be nil.
@@ -189,27 +211,18 @@ func checkUpstreams(o Observed, times record.Times) error {
 	return &unmet
 }
 
-// FailedTimes returns the scheduled times of o.CronJob at which a run has failed and none has succeeded since, oldest first.
+// FailedTimes returns the scheduled times of o.CronJob whose newest attempt has failed, oldest first.
 func FailedTimes(o Observed) record.Times {
 	return graph.NewStep(o.CronJob, o.Rules, o.Children).FailedTimes()
 }
 
-// acceptedStep returns the CronJob's own step without the Backfills that are yet to select their times.
-func acceptedStep(o Observed) *graph.Step {
-	c := *o.CronJob
-	c.Backfills = slices.DeleteFunc(slices.Clone(c.Backfills), func(b *v1alpha1.Backfill) bool { return !c.HasAccepted(b) })
-	return graph.NewStep(&c, o.Rules, o.Children)
-}
-
 // whyNotRepeat returns why a listed time gets no Job, or "".
-func whyNotRepeat(s *graph.Step, due time.Time) string {
-	switch r := s.Run(due); {
-	case r.State == record.RunSucceeded:
+func whyNotRepeat(_ time.Time, run record.Run) string {
+	switch {
+	case run.State == record.RunSucceeded:
 		return "already succeeded"
-	case r.State == record.RunRunning:
-		return "still running"
-	case r.IsOpen():
-		return skipLeftToSchedule
+	case run.IsOpen():
+		return SkipLeftToSchedule
 	}
 	return ""
 }
@@ -220,7 +233,7 @@ func PlanUpstreams(o Observed, plan []BackfillTime) ([]graph.UpstreamRuns, error
 	g, self := graphOf(o)
 	var times record.Times
 	for _, t := range plan {
-		if t.Skip == "" || t.Skip == skipLeftToSchedule && !o.CronJob.Spec.Suspend {
+		if t.Skip == "" || t.Skip == SkipLeftToSchedule && !o.CronJob.Spec.Suspend {
 			times = append(times, t.Due)
 		}
 	}

@@ -4,7 +4,9 @@ package cronjob
 
 import (
 	"cmp"
+	"maps"
 	"slices"
+	"time"
 
 	"k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -28,23 +30,62 @@ func HasBackfillWork(c *spec.CronJob) bool {
 // NextHistory returns the CronJobHistory that c should have, or nil if c.History is up to date. ledger is an observer's
 // Record.Ledger, or "" to update only the backfill records. The result has no resource version.
 func NextHistory(c *spec.CronJob, role spec.Role, ledger string) *v1alpha1.CronJobHistory {
+	return nextHistory(c, role, ledger, "")
+}
+
+// History is NextHistory with the record of runs, if c has one. That comes with a copy of the ledger, which "kubectl replace" or a
+// deletion would otherwise take with the CronJob's annotation.
+func (m *Memory) History(c *spec.CronJob, role spec.Role, ledger string) *v1alpha1.CronJobHistory {
+	if m.runs != "" {
+		ledger = m.ledger
+	}
+	return nextHistory(c, role, ledger, m.runs)
+}
+
+func nextHistory(c *spec.CronJob, role spec.Role, ledger, runs string) *v1alpha1.CronJobHistory {
 	stored := cmp.Or(c.History, &v1alpha1.CronJobHistory{})
 	next := *stored
 	next.Backfills = backfill.Records(c)
 	switch annotation := c.Annotations[spec.LedgerAnnotation]; {
 	case ledger != "":
-		next.Ledger, next.Supersedes, next.LastRun = ledger, record.Checksum(annotation), lastRun(ledger, c)
-	case role != spec.Observer && annotation != "" && record.Stored(c) == annotation:
-		next.Ledger, next.Supersedes, next.LastRun = "", "", nil // the annotation has taken over
+		next.Ledger, next.Supersedes = ledger, record.Checksum(annotation)
+	case role != spec.Observer && annotation != "" && record.Stored(c) == annotation && record.RunsText(c) == "":
+		next.Ledger, next.Supersedes = "", "" // the annotation has taken over
 	}
-	if c.Deleting || next.Ledger == stored.Ledger && next.Supersedes == stored.Supersedes && equality.Semantic.DeepEqual(next.Backfills, stored.Backfills) {
+	same := next.Ledger == stored.Ledger && next.Supersedes == stored.Supersedes && equality.Semantic.DeepEqual(next.Backfills, stored.Backfills)
+	if runs != "" {
+		same = same && runs == record.RunsText(c) && c.OwnsHistory(stored) && spec.DeletedAt(stored).IsZero()
+	}
+	if c.Deleting || same {
 		return nil
 	}
 	next.Namespace, next.Name, next.ResourceVersion = c.Namespace, c.HistoryName(), ""
-	if c.History == nil {
-		next.OwnerReferences = []metav1.OwnerReference{c.OwnerReference()}
+	next.LastRun = lastRun(next.Ledger, c)
+	if runs != "" {
+		next.Annotations = maps.Clone(stored.Annotations)
+		metav1.SetMetaDataAnnotation(&next.ObjectMeta, spec.RunsAnnotation, runs)
+		delete(next.Annotations, spec.DeletedAnnotation)
+	}
+	if !c.OwnsHistory(stored) {
+		isController := func(ref metav1.OwnerReference) bool { return ref.Controller != nil && *ref.Controller }
+		others := slices.DeleteFunc(slices.Clone(stored.OwnerReferences), isController)
+		next.OwnerReferences = append([]metav1.OwnerReference{c.OwnerReference()}, others...)
 	}
 	return &next
+}
+
+// ReviewOrphan decides on a CronJobHistory whose CronJob does not exist. It returns a version to write or nil, and when the object is
+// to be deleted. That is the zero time if the garbage collector does it.
+func ReviewOrphan(h *v1alpha1.CronJobHistory, now time.Time) (next *v1alpha1.CronJobHistory, expiry time.Time) {
+	if h.Annotations[spec.RunsAnnotation] == "" || h.DeletionTimestamp != nil {
+		return nil, time.Time{}
+	}
+	deleted := spec.DeletedAt(h)
+	if deleted.IsZero() {
+		next, deleted = h.DeepCopy(), now.Truncate(time.Second)
+		next.Annotations[spec.DeletedAnnotation] = spec.FormatTime(deleted)
+	}
+	return next, deleted.Add(spec.HistoryRetention)
 }
 
 func lastRun(ledger string, c *spec.CronJob) *v1alpha1.RunSummary {

@@ -59,12 +59,13 @@ const manyMissed = 100
 func Decide(o Observed) Plan {
 	d := begin(o)
 	d.reportAnnotations()
-	d.recordResults()
+	d.recordRuns()
 	if d.r.Role == spec.Observer {
 		d.observe()
 		return d.result()
 	}
 	d.detectEdit()
+	d.recordSchedule()
 	if d.r.Role == spec.Sole {
 		d.prune()
 	}
@@ -97,9 +98,9 @@ type decision struct {
 	sorted   []*spec.Child // by scheduled time, creation and name
 	plan     Plan
 
-	graph         *graph.Graph // see pipeline
-	self          *graph.Step
-	storedResults *record.Results // see isResultUnstored
+	graph  *graph.Graph // see pipeline
+	self   *graph.Step
+	stored *record.Ledger // see isResultUnstored
 }
 
 func begin(o Observed) *decision {
@@ -112,6 +113,8 @@ func begin(o Observed) *decision {
 	d.status = d.m.pending.Apply(o.CronJob.Status)
 	d.sortChildren()
 	d.readLedger()
+	d.readRuns()
+	d.inherit()
 	d.m.storedUntil = spec.Later(d.m.storedUntil, o.CronJob.Status.LastSchedule)
 	d.plan.lost = d.ledger.Losses(d.r)
 	d.handOver()

@@ -3,7 +3,6 @@
 package cronjob
 
 import (
-	"slices"
 	"time"
 
 	"github.com/drover-dev/drover/internal/core/cronjob/graph"
@@ -76,7 +75,7 @@ func (d *decision) passGate(candidates []time.Time) (ready []time.Time) {
 	held, dropped := false, false
 	for _, due := range candidates {
 		switch v := g.Check(self, due); {
-		case d.wasStartedManually(due):
+		case d.wasAttempted(due):
 			d.because("%s was started manually", spec.FormatTime(due))
 			d.ledger.Set(d.r.Schedule, record.Tick{Due: due, Outcome: record.SkippedElsewhere, Detail: record.DetailManual})
 			dropped = true
@@ -84,6 +83,10 @@ func (d *decision) passGate(candidates []time.Time) (ready []time.Time) {
 			d.because("%s is on a skipped date", spec.FormatTime(due))
 			d.ledger.Set(d.r.Schedule, record.Tick{Due: due, Outcome: record.SkippedCalendar})
 			dropped = true
+		case v.Cause == nil && self.Run(due).Backfill != "":
+			// It stays queued in case the backfill is canceled.
+			d.because("%s is left to a backfill", spec.FormatTime(due))
+			held = true
 		case v.Cause == nil:
 			if t := d.ledger.Find(due); t != nil && t.WaitsForDependency() {
 				d.ledger.Set(d.r.Schedule, record.Tick{Due: due, Outcome: record.Waiting})
@@ -91,7 +94,7 @@ func (d *decision) passGate(candidates []time.Time) (ready []time.Time) {
 			if !held {
 				ready = append(ready, due)
 			}
-		case v.Propagated || v.Closed && !held && !d.r.Schedule.Next(due).After(d.now):
+		case v.Propagated || (v.Closed || v.Missing) && !held && !self.Next(due).After(d.now):
 			d.ledger.Set(d.r.Schedule, record.Tick{Due: due, Outcome: record.Waiting, Detail: v.Cause.Detail()})
 			if t := d.ledger.Find(due); t != nil {
 				d.giveUp(t)
@@ -106,12 +109,6 @@ func (d *decision) passGate(candidates []time.Time) (ready []time.Time) {
 		d.wake(d.o.Now) // for the rest of the queue
 	}
 	return ready
-}
-
-// wasStartedManually reports whether a trigger or a backfill has run a scheduled time that the schedule has yet to start.
-func (d *decision) wasStartedManually(due time.Time) bool {
-	return d.ledger.Results.Kept &&
-		(d.ledger.Results.Succeeded.Has(due) || slices.ContainsFunc(d.sorted, func(c *spec.Child) bool { return c.Manual && c.Due.Equal(due) }))
 }
 
 // hold records that a run waits for its dependencies.

@@ -12,7 +12,7 @@ import (
 func History(o Observed) []record.Tick {
 	d := replay(o)
 	d.ledger.Trim(max(o.Options.LedgerSize, minLedger))
-	d.recordResults()
+	d.recordRuns()
 	for i := range d.ledger.Ticks {
 		if t := &d.ledger.Ticks[i]; t.Result == spec.Failed && d.ledger.Results.Succeeded.Has(t.Due) {
 			t.Detail = record.DetailSuperseded

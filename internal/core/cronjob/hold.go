@@ -66,7 +66,7 @@ type Holds struct {
 // or a stale cache can delay a release, but never hasten it.
 func ReviewHolds(o Observed, recordedSince time.Time) (h Holds) {
 	c := o.CronJob
-	ledger, _ := record.DecodeLedger(record.Stored(c), c.UID) // an invalid one has no results
+	ledger := record.Load(c)
 	neededByBackfill := backfill.Needs(c, o.Now)
 	handingOver := o.Rules.Role == spec.Observer && h.handOver(o, recordedSince)
 	for i := range o.Children {
@@ -78,8 +78,8 @@ func ReviewHolds(o Observed, recordedSince time.Time) (h Holds) {
 		unstored := o.Rules.Role != spec.Observer && job.Due.After(c.Status.LastSchedule)
 		needed := job.ScheduledBy(c.Name) && (unstored || handingOver) || neededByBackfill(job)
 		// A stopped Job will never have a result.
-		if ledger.Results.Kept && !stopped && !job.Due.IsZero() && !o.CannotStore {
-			needed = needed || !job.Finished() || ledger.Results.Lacks(job.Due, job.Result)
+		if storesResults(o, &ledger) && !stopped && !job.Due.IsZero() {
+			needed = needed || !job.Finished() || ledger.Lacks(c.Name, job)
 		}
 		switch {
 		case !needed || c.Deleting: // a foreground deletion of the CronJob waits for its Jobs

@@ -100,80 +100,6 @@ func (d *decision) startOf(c *spec.Child) record.Tick {
 	return t.MarkWaited(d.r)
 }
 
-// detectEdit updates the ledger if the schedule has changed since the last decision or, after a restart, since the ledger was
-// written.
-func (d *decision) detectEdit() {
-	c, r, l, before := d.o.CronJob, d.r, &d.ledger, d.o.Memory.rules
-	floor := l.Floor
-	if c.Deleting {
-		return
-	}
-	switch {
-	case before != nil && before.Key != r.Key:
-		// As upstream, unstarted times of the old schedule are dropped. Past times of the new schedule are not recorded as missed.
-		if before.Schedule != nil {
-			outcome := record.SkippedEdited
-			if !l.Suspended.IsZero() {
-				outcome = record.SkippedSuspended
-			}
-			l.Add(before.Schedule.Between(d.lastRecorded(before.Schedule), d.o.Now), outcome, "")
-			d.splitAtEdit(before)
-		}
-		d.dropQueue()
-		l.Until = spec.Later(l.Until, d.o.Now.Truncate(time.Second))
-		l.Origin = l.Until
-		l.Floor = d.o.Now
-		d.justEdited = !d.o.Due // a time that was due before the edit was seen still starts
-		d.m.urgent = true
-	case before == nil && l.Key != r.Key:
-		// Edited while no controller ran, at an unknown time.
-		d.dropQueue()
-		l.Origin = l.Until
-		l.Floor = d.o.Now
-	case before == nil && r.FutureOnly && l.Generation != c.Generation:
-		l.Floor = d.o.Now // it may have been suspended and resumed
-	}
-	if !r.FutureOnly {
-		l.Floor = time.Time{}
-	}
-	d.m.urgent = d.m.urgent || r.FutureOnly && (!l.Floor.Equal(floor) || l.Generation != c.Generation)
-	l.Edge = l.Edge || l.Key != r.Key
-	l.Key, l.Generation = r.Key, 0
-	if r.FutureOnly {
-		l.Generation = c.Generation
-	}
-}
-
-// splitAtEdit splits the old schedule's entries at the new schedule's latest time, the only one before the edit that can still
-// start.
-func (d *decision) splitAtEdit(before *spec.Rules) {
-	if d.r.Schedule == nil {
-		return
-	}
-	l := &d.ledger
-	due := d.r.Schedule.Between(d.anchor(), d.o.Now).Last
-	for _, last := range [...]time.Time{due.Add(-1), due} {
-		if i, ok := l.At(due); ok && l.Ticks[i].Due.After(l.Origin) {
-			l.Cut(before.Schedule, i, last)
-		}
-		if i := slices.IndexFunc(l.Ticks, func(t record.Tick) bool { return t.Due.After(last) }); i >= 0 {
-			l.Ticks[i].Edge = true // or trim would merge them again
-		}
-	}
-}
-
-// dropQueue closes every waiting entry.
-func (d *decision) dropQueue() {
-	for i := range d.ledger.Ticks {
-		switch t := &d.ledger.Ticks[i]; {
-		case t.IsBlocked():
-			t.Outcome = record.SkippedActive
-		case t.Outcome == record.Waiting:
-			t.Outcome, t.Detail = record.SkippedEdited, ""
-		}
-	}
-}
-
 // suspend records the start of a suspension, by which later scheduled times are classified.
 func (d *decision) suspend() {
 	if d.ledger.Suspended.IsZero() {
@@ -346,6 +272,7 @@ func (d *decision) updateWaiting() {
 		}
 	}
 	newest := d.sinceLastStart().Last // not recorded if it lies before an edit
+	carried := d.carried()
 	for i := range l.Ticks {
 		t := &l.Ticks[i]
 		if t.Outcome != record.Waiting {
@@ -358,7 +285,7 @@ func (d *decision) updateWaiting() {
 			d.giveUp(t) // a later run started, and a crash lost the write that skipped this one
 		case !t.Through.After(d.status.LastSchedule):
 			t.Outcome, t.Detail = record.SkippedElsewhere, ""
-		case d.r.Queues(), t.Through.Equal(l.Until), t.Through.Equal(newest):
+		case d.r.Queues(), t.Through.Equal(l.Until), t.Through.Equal(newest), t == carried:
 		case t.WaitsForDependency():
 			d.giveUp(t)
 		case t.Detail != "":

@@ -22,6 +22,8 @@ type Memory struct {
 	urgent      bool        // ledger holds a change that is not stored yet and must not be lost
 	isDerivable bool        // see isDerivable
 	stored      string      // the stored text that was last merged into ledger
+	runs        string      // encoded; "": it needs none
+	storedRuns  string      // the stored text that was last merged into runs
 
 	// storedUntil is the latest start that the API server has recorded, in the status or the ledger. It stays if a user resets the
 	// status.
@@ -39,6 +41,22 @@ type Memory struct {
 	failures       int       // in a row
 	retryAt        time.Time // zero: nothing is to be retried
 	uncertainUntil time.Time // until then the cache may show that the failed start did create its Job
+}
+
+// remember trims and encodes the ledger of a decision.
+func (m *Memory) remember(l *record.Ledger, o Observed) {
+	l.Trim(max(o.Options.LedgerSize, minLedger))
+	m.ledger = l.Encode(o.CronJob.UID)
+	m.runs = l.EncodeRuns(o.CronJob.UID, m.ledger)
+	m.isDerivable = isDerivable(l, o)
+	if m.runs == m.storedRuns {
+		m.runs = m.storedRuns // share the strings with the cache
+	}
+	if m.ledger == m.stored {
+		m.ledger = m.stored
+	} else if l.Results.Kept || o.Rules.HasStartConditions() {
+		m.urgent = true // dependents decide on the stored ledger
+	}
 }
 
 // sighting is when an API response last showed that a Job exists.
@@ -129,7 +147,7 @@ const (
 	AtOnce                    // the status changed, or the ledger holds an edit that must survive a restart
 )
 
-// Record is what must be stored: in one write to the CronJob's status or, by an observer, to its CronJobHistory.
+// Record is what must be stored in one write to the CronJob's status. An observer writes Memory.History instead.
 type Record struct {
 	Status  spec.Status
 	Ledger  string // "" if no ledger is kept
@@ -172,11 +190,12 @@ func (m *Memory) Record(c *spec.CronJob, o Options) Record {
 // built-in controller's status update conflict, after which it may repeat a run.
 func (m *Memory) observerRecord(c *spec.CronJob) Record {
 	r := Record{Status: c.Status, Ledger: m.ledger}
-	if c.Deleting || c.History != nil && c.History.Ledger == m.ledger && record.Stored(c) == m.ledger {
+	newRuns := m.runs != "" && (m.runs != record.RunsText(c) || !c.OwnsHistory(c.History))
+	if c.Deleting || !newRuns && c.History != nil && c.History.Ledger == m.ledger && record.Stored(c) == m.ledger {
 		return r
 	}
 	r.Urgency = Eventually
-	if m.urgent {
+	if m.urgent || newRuns {
 		r.Urgency = AtOnce
 	}
 	return r

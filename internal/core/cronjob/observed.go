@@ -28,8 +28,8 @@ type Observed struct {
 	Steps         graph.Steps // the other CronJobs of its namespace; called only if it has upstreams
 	HasDependents bool        // another CronJob names it as an upstream
 
-	// CannotStore means that an Observer has no CronJobHistory to write, so that no result will ever be stored.
-	CannotStore bool
+	// NoHistory means that the CronJobHistory cannot be written, because its CRD or a permission is missing.
+	NoHistory bool
 }
 
 // Options holds the limits and event texts of decisions.
@@ -93,9 +93,9 @@ func ValidateAnnotations(c *spec.CronJob) []error {
 	return errs
 }
 
-// graphOf returns the graph in which o.CronJob is in the observed version, and its step without its Jobs.
+// graphOf returns the graph in which o.CronJob is in the observed version, and its step.
 func graphOf(o Observed) (*graph.Graph, *graph.Step) {
-	g, self := graph.New(o.Steps), graph.NewStep(o.CronJob, o.Rules, nil)
+	g, self := graph.New(o.Steps), graph.NewStep(o.CronJob, o.Rules, o.Children)
 	g.Put(self)
 	return g, self
 }

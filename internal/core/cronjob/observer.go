@@ -25,6 +25,7 @@ func (d *decision) observe() {
 	if l.Key != d.r.Key {
 		d.restartLedger()
 	}
+	d.recordSchedule()
 	d.recordStarts()
 	d.inferResults()
 	if c.Deleting || d.r.Schedule == nil || d.r.ZoneErr != nil {

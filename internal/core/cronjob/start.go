@@ -142,8 +142,23 @@ func (d *decision) candidates() []time.Time {
 	return nil
 }
 
+// carried returns the run that waits from before an edit or a recreation, or nil. It gives way to the next scheduled time.
+func (d *decision) carried() *record.Tick {
+	if d.ledger.Until.After(d.ledger.Origin) {
+		return nil
+	}
+	return d.ledger.Carried()
+}
+
 // latest returns the most recent scheduled time if it may be started, else the zero time.
 func (d *decision) latest() time.Time {
+	if t := d.carried(); t != nil {
+		if !d.tooLate(t.Due) {
+			return t.Due
+		}
+		d.miss(t.Due, t, false)
+		return time.Time{}
+	}
 	s := d.r.Schedule
 	run := d.sinceLastStart()
 	due := run.Last
@@ -157,6 +172,8 @@ func (d *decision) latest() time.Time {
 	switch {
 	case entry != nil && entry.Outcome == record.Started, entry.IsFinal():
 		return time.Time{}
+	case !due.After(d.ledger.Origin) && d.ledger.Results.Kept && (d.isStep() || !due.After(d.o.CronJob.Created)):
+		return time.Time{} // queuePastTime has left it out, or the CronJob did not exist
 	case !due.After(d.ledger.Origin) && !s.Next(due).After(d.ledger.Origin):
 		return time.Time{} // under a spread, the next one is about to replace it
 	case d.sharesMinute(due):

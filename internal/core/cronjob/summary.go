@@ -12,7 +12,7 @@ import (
 
 // Summary holds the times that monitoring needs of a CronJob. A zero time means none.
 type Summary struct {
-	LastSuccess, LastFailure time.Time // when a Job finished
+	LastSuccess, LastFailure time.Time // when a Job finished, retries and reruns included
 	LastMissed               time.Time // the scheduled time of the latest missed run
 	// NextRun is when the next Job should start. It lies in the past while a run is overdue or blocked by an active Job.
 	// A wait for an upstream is normal, so it does not count.
@@ -29,13 +29,14 @@ func summarize(o Observed, status spec.Status, l *record.Ledger) Summary {
 	c, r := o.CronJob, o.Rules
 	s := Summary{LastSuccess: status.LastSuccess, LastMissed: l.Losses(r).LastMissed}
 	for i := range o.Children {
-		if job := &o.Children[i]; job.Result == spec.Failed && !job.Repeat {
-			s.LastFailure = spec.Later(s.LastFailure, job.Ended)
-		}
+		s.add(o.Children[i].Result, o.Children[i].Ended)
+	}
+	pruned := s.LastFailure.IsZero() // the ledger is less exact than a Job
+	for _, a := range l.Attempts {
+		s.add(a.Result, a.Ended)
 	}
 	var next time.Time
 	held := slices.ContainsFunc(l.Ticks, record.Tick.WaitsForDependency)
-	pruned := s.LastFailure.IsZero() // the ledger is less exact than a Job
 	for i := range l.Ticks {
 		t := &l.Ticks[i]
 		if pruned && t.Result == spec.Failed {
@@ -62,4 +63,14 @@ func summarize(o Observed, status spec.Status, l *record.Ledger) Summary {
 		s.NextRun = next.Add(r.Offset)
 	}
 	return s
+}
+
+func (s *Summary) add(result spec.Result, ended time.Time) {
+	switch result {
+	case spec.Complete:
+		s.LastSuccess = spec.Later(s.LastSuccess, ended)
+	case spec.Failed:
+		s.LastFailure = spec.Later(s.LastFailure, ended)
+	default: // neither
+	}
 }

@@ -63,3 +63,17 @@ func countedJobs(n int, first string) string {
 	}
 	return fmt.Sprintf("%s, one of %d Jobs,", first, n)
 }
+
+// ScheduledName returns the name of the regular Job for a time that the schedule would start next, and otherwise "". A trigger for
+// that time must take the name: the controller may start it at the same moment, and the API server then accepts only one of the Jobs.
+func ScheduledName(o Observed, due time.Time) string {
+	if o.Rules.Role == spec.Observer || o.Rules.Schedule == nil || o.Rules.ZoneErr != nil || o.Rules.IsSubMinute() {
+		return ""
+	}
+	d := replay(o)
+	// A later time of a queue gets no such name, because lastScheduleTime would then pass over the earlier ones.
+	if next := d.candidates(); len(next) == 0 || !next[0].Equal(due) {
+		return ""
+	}
+	return spec.JobName(o.CronJob.Name, due)
+}

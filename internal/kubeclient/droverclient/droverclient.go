@@ -87,6 +87,19 @@ func (c Client[T]) Patch(ctx context.Context, namespace, name string, patch []by
 	})
 }
 
+// DeleteIfUnchanged deletes an object, on condition of its resource version.
+func (c Client[T]) DeleteIfUnchanged(ctx context.Context, object T) error {
+	options := metav1.DeleteOptions{Preconditions: &metav1.Preconditions{ResourceVersion: new(object.GetResourceVersion())}}
+	body, err := json.Marshal(options)
+	if err != nil {
+		return fmt.Errorf("encoding the options: %w", err)
+	}
+	_, err = c.do(ctx, http.MethodDelete, object.GetNamespace(), func(r *rest.Request) *rest.Request {
+		return r.Name(object.GetName()).SetHeader("Content-Type", runtime.ContentTypeJSON).Body(body)
+	})
+	return err
+}
+
 // List returns the objects and the metadata of their list.
 func (c Client[T]) List(ctx context.Context, namespace string, opts metav1.ListOptions) ([]T, metav1.ListMeta, error) {
 	var list struct {

@@ -127,6 +127,24 @@ func (s *Store[T]) UpdateStatus(_ context.Context, object T) (T, error) {
 	})
 }
 
+// DeleteIfUnchanged deletes an object, unless its resource version is outdated.
+func (s *Store[T]) DeleteIfUnchanged(_ context.Context, object T) error {
+	_, err := s.request("DELETE "+s.name, func() (none T, err error) {
+		key := object.GetNamespace() + "/" + object.GetName()
+		old, exists := s.objects[key]
+		switch {
+		case !exists:
+			return none, apierrors.NewNotFound(s.resource, object.GetName())
+		case old.GetResourceVersion() != object.GetResourceVersion():
+			return none, apierrors.NewConflict(s.resource, object.GetName(), errors.New("the object has been modified"))
+		}
+		delete(s.objects, key)
+		s.emitLocked(watch.Deleted, clone(old))
+		return old, nil
+	})
+	return err
+}
+
 // Patch applies a JSON merge patch.
 func (s *Store[T]) Patch(_ context.Context, namespace, name string, patch []byte) (T, error) {
 	return s.change("PATCH "+s.name, namespace, name, func(old T) (T, error) {

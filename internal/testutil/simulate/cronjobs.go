@@ -46,7 +46,7 @@ func (c *Cluster) FindCronJob(namespace, name string) *batchv1.CronJob {
 // SubmitCronJob stores a new CronJob with the defaults of the API server, and returns it.
 func (c *Cluster) SubmitCronJob(cron *batchv1.CronJob) *batchv1.CronJob {
 	cron = cron.DeepCopy()
-	cron.UID = c.nextUID("cronjob")
+	cron.UID = c.nextCronJobUID()
 	cron.Generation = 1
 	cron.CreationTimestamp = metav1.NewTime(c.Now.Truncate(time.Second))
 	cron.Status = batchv1.CronJobStatus{}
@@ -260,4 +260,10 @@ func (c *Cluster) RemoveJobFinalizer(namespace, name string, uid types.UID, fina
 		c.storeJob(j)
 	}
 	return lost()
+}
+
+// nextCronJobUID returns a UID that differs from the others in its first eight bytes, by which a ledger knows its CronJob.
+func (c *Cluster) nextCronJobUID() types.UID {
+	c.uids++
+	return types.UID(fmt.Sprintf("%06d-cronjob", c.uids))
 }

@@ -144,6 +144,14 @@ func StateOf(object *v1alpha1.Backfill) (State, error) {
 	if err := b.Validate(); err != nil {
 		return State{}, fmt.Errorf("status.%w", err)
 	}
+	// An older client's request has no record of --rerun, and its annotation has no place for times that were passed over.
+	b.Once = !object.Spec.Rerun && !isImport(object)
+	b.Unordered = HasExactTimes(s) && !isImport(object)
+	for _, due := range b.Active {
+		if b.Unordered && !b.Launched.Has(due) {
+			b.Active, b.Pending = b.Active.Without(due), b.Pending.With(due)
+		}
+	}
 	for _, due := range b.Failed {
 		if HasExactTimes(s) && !b.Launched.Has(due) {
 			b.Blocked = b.Blocked.With(due)
@@ -153,12 +161,20 @@ func StateOf(object *v1alpha1.Backfill) (State, error) {
 }
 
 // StatusOf returns the status of a Backfill with the progress b.
+//
+// Earlier releases reject a pending time that lies before an active or failed one. So a time that was passed over is listed in
+// activeTimes. It is the one kind of active time that startedTimes lacks.
 func StatusOf(object *v1alpha1.Backfill, b *State, now time.Time) v1alpha1.BackfillStatus {
+	pending, active := b.Pending, b.Active
+	isBefore := func(due time.Time, times record.Times) bool { return len(times) > 0 && due.Before(times[len(times)-1]) }
+	for len(pending) > 0 && (isBefore(pending[0], b.Active) || isBefore(pending[0], b.Failed)) {
+		pending, active = pending[1:], active.With(pending[0])
+	}
 	s := v1alpha1.BackfillStatus{
 		ObservedGeneration: object.Generation, Phase: b.phase(), ID: int32(b.ID), CronJobUID: b.UID,
 		Succeeded: int32(b.Succeeded), Failed: int32(b.FailedRuns()), Active: int32(len(b.Active)), Pending: int32(len(b.Pending)),
 		Skipped: int32(b.Skipped), Canceled: int32(b.Canceled),
-		PendingTimes: b.Pending.String(), ActiveTimes: b.Active.String(), FailedTimes: b.Failed.String(), Started: object.Status.Started,
+		PendingTimes: pending.String(), ActiveTimes: active.String(), FailedTimes: b.Failed.String(), Started: object.Status.Started,
 		StartedTimes: b.Launched.String(), Unknown: int32(b.UnknownRuns()), UnknownTimes: b.Unknown.String(),
 	}
 	if n := len(b.Active); n > 0 { // every run is stored as active at least once

@@ -53,6 +53,8 @@ type State struct {
 	Blocked        record.TimeSet `json:"-"` // the failed times that got none, because of an upstream; set by ProgressOf
 	Unknown        record.TimeSet `json:"-"` // the times in Failed whose result Drover did not see
 	Listed         bool           `json:"-"` // the request lists its times
+	Once           bool           `json:"-"` // it must not repeat a run that has succeeded
+	Unordered      bool           `json:"-"` // a time may start before earlier ones; see StatusOf
 	IgnoreAfter    bool           `json:"-"`
 	IgnoreCalendar bool           `json:"-"`
 	WaitsFor       string         `json:"-"` // why the first pending time cannot start; set by Advance
@@ -115,14 +117,20 @@ func (b *State) JobName(cronJob string, due time.Time) string {
 	return spec.BackfillJobName(cronJob, b.ID, due)
 }
 
-// Started records that the Job of the first pending time exists.
-func (b *State) Started() {
-	b.Launched, b.Active, b.Pending = b.Launched.With(b.Pending[0]), append(b.Active, b.Pending[0]), b.Pending[1:]
+// Next returns the pending times that have a turn. One that waits for an upstream keeps its place, so a backfill with one place
+// runs in order.
+func (b *State) Next() record.Times {
+	return b.Pending[:max(0, min(len(b.Pending), b.MaxParallel-len(b.Active)))]
+}
+
+// Started records that the Job of a pending time exists.
+func (b *State) Started(due time.Time) {
+	b.Launched, b.Active, b.Pending = b.Launched.With(due), b.Active.With(due), b.Pending.Without(due)
 }
 
 // Finished records the result of an active run.
 func (b *State) Finished(due time.Time, result spec.Result) {
-	b.Active = slices.DeleteFunc(slices.Clone(b.Active), due.Equal)
+	b.Active = b.Active.Without(due)
 	if result == spec.Complete {
 		b.Succeeded++
 		return
@@ -131,14 +139,15 @@ func (b *State) Finished(due time.Time, result spec.Result) {
 	if result == spec.Unknown {
 		b.Unknown = b.Unknown.With(due)
 	}
-	i, _ := slices.BinarySearchFunc(b.Failed, due, time.Time.Compare)
-	b.Failed = slices.Insert(b.Failed, i, due)
+	b.Failed = b.Failed.With(due)
 }
 
 // Cancel drops the pending runs, which a later backfill may then run. jobs are the Jobs of the CronJob.
 func (b *State) Cancel(cronJob string, jobs []spec.Child) {
-	for len(b.Pending) > 0 && slices.ContainsFunc(jobs, func(j spec.Child) bool { return j.Name == b.JobName(cronJob, b.Pending[0]) }) {
-		b.Started() // the controller has not stored this yet
+	for _, due := range b.Pending[:min(len(b.Pending), MaxParallel)] {
+		if slices.ContainsFunc(jobs, func(j spec.Child) bool { return j.Name == b.JobName(cronJob, due) }) {
+			b.Started(due) // the controller has not stored this yet
+		}
 	}
 	if len(b.Pending) == 0 {
 		return

@@ -122,8 +122,9 @@ type Verdict struct {
 	Cause *record.Cause // the first cause; nil if the run may start
 
 	Closed     bool // an upstream run can no longer finish without a user's action
+	Missing    bool // an upstream does not exist, as in the middle of a deployment
 	suspended  bool // one can, but only once its CronJob is resumed
-	Propagated bool // one was skipped because of its own dependencies
+	Propagated bool // one was skipped because of its own dependencies, or dropped by a clock change
 	Unseen     bool // an upstream could not be read
 }
 
@@ -156,11 +157,14 @@ func (g *Graph) addNeed(v *Verdict, d pipeline.Dependency, due time.Time) {
 	cause := record.Cause{Step: d.Ref, Path: []pipeline.Ref{d.Ref}}
 	switch {
 	case up == nil:
-		cause.Reason, v.Closed = record.CauseMissing, true
+		cause.Reason, v.Missing = record.CauseMissing, true
 	case up.CronJob == nil:
 		cause.Reason, v.Unseen = record.CauseUnfinished, true
 	case need.Time.IsZero():
 		cause.Reason, v.Closed = record.CauseInvalid, true
+	case !up.droppedTime(need.Time, due).IsZero():
+		need.Time, need.State = time.Time{}, record.RunSkipped
+		cause.Reason, v.Closed, v.Propagated = record.CauseClock, true, true
 	default:
 		r := up.Run(need.Time)
 		if need.State, need.Met = r.State, r.Meets(d.Condition); need.Met {
@@ -224,7 +228,10 @@ func (g *Graph) RunDate(s *Step, due time.Time) *spec.RunDate {
 
 // IsHopeless reports whether a backfill would wait in vain.
 func (v *Verdict) IsHopeless() bool {
-	return v.Cause != nil && (v.Closed || v.suspended || v.Cause.Reason == record.CauseInvalid || v.Cause.Reason == record.CauseCycle)
+	if v.Cause == nil {
+		return false
+	}
+	return v.Closed || v.Missing || v.suspended || v.Cause.Reason == record.CauseInvalid || v.Cause.Reason == record.CauseCycle
 }
 
 // DirectCause returns the first cause or, while all is going well, the unfinished direct upstream; see Tick.FirstCause.

@@ -35,6 +35,7 @@ const (
 	CauseMissing    CauseReason = "missing" // the CronJob does not exist
 	CauseInvalid    CauseReason = "invalid" // its schedule or a start condition
 	CauseCycle      CauseReason = "cycle"
+	CauseClock      CauseReason = "clock-change" // its local time did not exist on that date
 )
 
 // predicate returns the rest of a sentence about the step, or "" for an unknown reason.
@@ -58,6 +59,8 @@ func (r CauseReason) predicate() string {
 		return "has an invalid schedule or start condition"
 	case CauseCycle:
 		return "is in a dependency cycle"
+	case CauseClock:
+		return "lost its scheduled time to a clock change"
 	}
 	return ""
 }

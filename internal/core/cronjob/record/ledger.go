@@ -30,10 +30,13 @@ type Ledger struct {
 	BuiltIn bool
 	// Adopted is the latest generation that Drover has seen of an adopted CronJob, else 0. It confirms the handover.
 	Adopted int64
-
-	Results Results
+	// WasStep is set once the CronJob is part of a pipeline. Only then does the text have the Results: releases that have no
+	// pipelines reject a ledger with them, and their clients must go on reading that of a CronJob that was merely backfilled.
+	WasStep bool
 
 	Ticks []Tick // sorted and without overlaps
+
+	Runs
 }
 
 // At returns the index of the entry whose range contains due and true, or else the index at which to insert it.
@@ -236,11 +239,12 @@ func (l *Ledger) Merge(other Ledger) {
 		l.Until = other.Until
 	}
 	l.Origin, l.Floor = spec.Later(l.Origin, other.Origin), spec.Later(l.Floor, other.Floor)
-	l.Results.merge(other.Results)
+	l.WasStep = l.WasStep || other.WasStep
+	l.Results.Merge(other.Results)
 }
 
 // Clone returns a copy whose entries can be changed.
 func (l Ledger) Clone() Ledger {
-	l.Ticks = slices.Clone(l.Ticks)
+	l.Ticks, l.Attempts = slices.Clone(l.Ticks), slices.Clone(l.Attempts)
 	return l
 }

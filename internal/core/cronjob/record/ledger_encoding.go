@@ -32,7 +32,7 @@ const ledgerVersion = "1"
 // header, ";" and the entries. Numbers are in base 36, and times are Unix seconds. Zero values are omitted.
 //
 // A header word is a letter and a value: A Until, B Origin, C Suspended, E Edge, F Floor, G Generation, H Adopted, I BuiltIn, K
-// Key, R Results.Kept, and S and X for the succeeded and failed Results, as a TimeSet with commas.
+// Key, R WasStep, and S and X for the succeeded and failed Results, as a TimeSet with commas.
 //
 // An entry is the seconds since the previous entry's Through, the Outcome, and then letters with values: E Edge, I Inferred, N
 // Count minus one, U the seconds from Due to Through, L Late in milliseconds, R a letter for Result, T Took in seconds. A colon
@@ -68,13 +68,13 @@ func (l Ledger) Encode(uid types.UID) string {
 	if l.Adopted != 0 {
 		word('H', l.Adopted)
 	}
-	if l.Results.Kept {
+	if l.WasStep {
 		word('R', 1)
 	}
-	if set := l.Results.Succeeded; len(set) > 0 {
+	if set := l.Results.Succeeded; l.WasStep && len(set) > 0 {
 		b = set.appendText(append(b, " S"...), ',')
 	}
-	if set := l.Results.Failed; len(set) > 0 {
+	if set := l.Results.Failed; l.WasStep && len(set) > 0 {
 		b = set.appendText(append(b, " X"...), ',')
 	}
 	b = append(b, " ;"...)
@@ -218,7 +218,7 @@ func (l *Ledger) decodeHead(word string) error {
 	case 'H':
 		l.Adopted = n
 	case 'R':
-		l.Results.Kept = n == 1
+		l.WasStep, l.Results.Kept = n == 1, n == 1
 	default:
 		return fmt.Errorf("parsing %q in the run history: %w", word, errLedger)
 	}

@@ -3,76 +3,103 @@
 package record
 
 import (
+	"slices"
 	"time"
-
-	batchv1 "k8s.io/api/batch/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
-	"github.com/drover-dev/drover/internal/apis/volcano/batch"
-	"github.com/drover-dev/drover/internal/core/cronjob/spec"
-	"github.com/drover-dev/drover/internal/core/pipeline"
 )
 
-// Results holds the scheduled times for which a Job has finished, whether it was a regular run, a backfill, a trigger or a retry.
-// It outlives the Jobs and the ledger's entries. A success outranks a failure for the same time.
+// Results holds the state that the newest attempt has left each run in. It outlives the Jobs, the ledger's entries and its attempts.
+//
+// Earlier releases read Succeeded and Failed from the ledger, and let a success outrank a failure. So every other state removes a
+// time from Succeeded.
 type Results struct {
-	// Kept is set once the CronJob is part of a pipeline or was triggered for a time. It is never cleared, so pruning waits for the
+	// Kept is set once the CronJob is part of a pipeline, or was backfilled or repaired. It is never cleared, so pruning waits for the
 	// results even before a restarted controller has seen the dependents.
-	Kept              bool
-	Succeeded, Failed TimeSet
+	Kept bool
+
+	Succeeded TimeSet
+	Failed    TimeSet // some attempt has failed; each of the other sets outranks this one
+	Unknown   TimeSet // the attempt has not been seen to finish
+	Blocked   TimeSet // a backfill gave the run up because of an upstream
 }
 
 // maxResultStrides limits each set to about 2 KiB, which holds years of a regular schedule.
 const maxResultStrides = 256
 
-// Add records a result.
-func (r *Results) Add(due time.Time, result spec.Result) {
-	switch result {
-	case spec.Complete:
-		r.Succeeded = r.Succeeded.withAtMost(due, maxResultStrides)
-	case spec.Failed:
-		r.Failed = r.Failed.withAtMost(due, maxResultStrides)
-	default: // no result
+// At returns the state of a run, or "" if there is none. RunSkipped means Blocked.
+func (r *Results) At(due time.Time) RunState {
+	switch {
+	case r.Succeeded.Has(due):
+		return RunSucceeded
+	case r.Blocked.Has(due):
+		return RunSkipped
+	case r.Unknown.Has(due):
+		return RunUnknown
+	case r.Failed.Has(due):
+		return RunFailed
+	}
+	return ""
+}
+
+// Set replaces the state of a run. One that is still running is stored as unknown, in case nobody sees it finish.
+func (r *Results) Set(due time.Time, state RunState) {
+	if state == RunRunning {
+		state = RunUnknown
+	}
+	if r.At(due) == state {
+		return
+	}
+	for _, set := range []*TimeSet{&r.Succeeded, &r.Unknown, &r.Blocked} {
+		*set = set.without(due).atMost(maxResultStrides)
+	}
+	set := &r.Unknown
+	switch state {
+	case RunSucceeded:
+		set = &r.Succeeded
+	case RunFailed:
+		set = &r.Failed
+	case RunSkipped:
+		set = &r.Blocked
+	default: // unknown
+	}
+	*set = set.withAtMost(due, maxResultStrides)
+}
+
+// Fill is Set for a run that has no state yet.
+func (r *Results) Fill(due time.Time, state RunState) {
+	if r.At(due) == "" {
+		r.Set(due, state)
 	}
 }
 
-// Lacks reports whether Add would store something new. That is not the opposite of Has: a full set takes no time older than its first,
-// and a Job that waited for it would stay forever.
-func (r *Results) Lacks(due time.Time, result spec.Result) bool {
+// lacks reports whether Set would change the state of a run. A full set takes no time older than its first, and a Job that waited for
+// that would stay forever.
+func (r *Results) lacks(due time.Time, state RunState) bool {
 	next := *r
-	next.Add(due, result)
-	return next.Has(due, result) && !r.Has(due, result)
+	next.Set(due, state)
+	return next.At(due) != r.At(due)
 }
 
-// Has reports whether a time has that result, or has succeeded.
-func (r *Results) Has(due time.Time, result spec.Result) bool {
-	return r.Succeeded.Has(due) || result == spec.Failed && r.Failed.Has(due)
-}
+// maxMerged limits the times that are taken from each set of another version. A tenant can write a set of billions.
+const maxMerged = MaxTimes
 
-// merge adds the newest results of another version of the same ledger.
-func (r *Results) merge(other Results) {
-	const enough = 1000
+// Merge adds the newest results of another version for the runs that have no state in r.
+func (r *Results) Merge(other Results) {
 	r.Kept = r.Kept || other.Kept
-	for _, due := range other.Succeeded.Newest(enough) {
-		r.Add(due, spec.Complete)
+	if len(r.Succeeded)+len(r.Failed)+len(r.Unknown)+len(r.Blocked) == 0 {
+		other.Kept = r.Kept
+		*r = other
+		return
 	}
-	for _, due := range other.Failed.Newest(enough) {
-		r.Add(due, spec.Failed)
+	fill := func(own, others TimeSet, state RunState) {
+		if slices.Equal(own, others) {
+			return
+		}
+		for _, due := range others.Newest(maxMerged) {
+			r.Fill(due, state)
+		}
 	}
-}
-
-// ResultStored reports whether a finished Job or Volcano Job of cronJob can be deleted without losing a result that a pipeline needs.
-func ResultStored(cronJob, job metav1.Object) bool {
-	_, due, isRun := pipeline.RunOf(job)
-	l, err := DecodeLedger(cronJob.GetAnnotations()[spec.LedgerAnnotation], cronJob.GetUID())
-	if !isRun || err != nil || !l.Results.Kept {
-		return true
-	}
-	switch j := job.(type) {
-	case *batchv1.Job:
-		return !l.Results.Lacks(due, spec.ChildFromBatch(j).Result)
-	case *batch.Job:
-		return !l.Results.Lacks(due, spec.ChildFromVolcano(j).Result)
-	}
-	return true
+	fill(r.Succeeded, other.Succeeded, RunSucceeded)
+	fill(r.Blocked, other.Blocked, RunSkipped)
+	fill(r.Unknown, other.Unknown, RunUnknown)
+	fill(r.Failed, other.Failed, RunFailed)
 }

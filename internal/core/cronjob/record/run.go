@@ -9,7 +9,7 @@ import (
 	"github.com/drover-dev/drover/internal/core/pipeline"
 )
 
-// RunState is the state of a step for one scheduled time, over all Jobs that ran it.
+// RunState is the state of a step for one scheduled time, as its newest attempt has left it.
 type RunState string
 
 // The states.
@@ -26,15 +26,16 @@ const (
 
 // Run is what a Step knows about one scheduled time.
 type Run struct {
-	State  RunState
-	Job    string
-	Failed bool // a Job for this time has failed, whatever the state
-	Tick   Tick // its Outcome is 0 unless it explains the state
+	State    RunState
+	Job      string // of the attempt that decides the state, if that is known
+	Backfill string // the backfill that has yet to start a waiting run
+	Blocked  bool   // a backfill has skipped it because of an upstream
+	Tick     Tick   // its Outcome is 0 unless it explains the state
 }
 
 // Meets reports whether the run satisfies a downstream's condition.
 func (r *Run) Meets(c pipeline.Condition) bool {
-	return r.State == RunSucceeded || c == pipeline.Finished && r.Failed
+	return r.State == RunSucceeded || c == pipeline.Finished && r.State == RunFailed
 }
 
 // IsOpen reports whether the run can still finish without a user's action.

@@ -15,7 +15,8 @@ import (
 // Stored returns the text of the current ledger, or "".
 //
 // The ledger moves with each handover: it is in LedgerAnnotation while Drover schedules the CronJob, and in the CronJobHistory
-// otherwise. Both exist after a release, because Drover may not remove the annotation then. Ledger.Until alone cannot order
+// otherwise. A CronJob with Runs always has a copy there. Both also exist after a release,
+// because Drover may not remove the annotation then. Ledger.Until alone cannot order
 // them, since it stays the same if no run falls between two handovers. So the CronJobHistory names the annotation that it replaces.
 func Stored(c *spec.CronJob) string {
 	annotation := c.Annotations[spec.LedgerAnnotation]

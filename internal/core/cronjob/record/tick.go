@@ -59,6 +59,7 @@ const NotablyLate = time.Minute
 // Details of ledger entries.
 const (
 	DetailManual     = "manual"     // SkippedElsewhere: a trigger or a backfill has run the time
+	DetailAbsent     = "absent"     // SkippedEdited: the CronJob had been deleted
 	DetailWaited     = "waited"     // Started: it is late because of its dependencies
 	DetailSuperseded = "superseded" // only in History: a later Job for the time has succeeded
 )

@@ -67,3 +67,24 @@ func (t Times) Contains(due time.Time) bool {
 	_, found := slices.BinarySearchFunc(t, due, time.Time.Compare)
 	return found
 }
+
+// With returns a list that also has due. It does not change t.
+func (t Times) With(due time.Time) Times {
+	i, found := slices.BinarySearchFunc(t, due, time.Time.Compare)
+	if found {
+		return t
+	}
+	return slices.Concat(t[:i], Times{due}, t[i:])
+}
+
+// Without returns a list that lacks due. It does not change t.
+func (t Times) Without(due time.Time) Times {
+	switch i, found := slices.BinarySearchFunc(t, due, time.Time.Compare); {
+	case !found:
+		return t
+	case i == 0:
+		return t[1:]
+	default:
+		return slices.Concat(t[:i], t[i+1:])
+	}
+}

@@ -83,13 +83,41 @@ func (s TimeSet) With(t time.Time) TimeSet {
 	return next
 }
 
+// without returns the set without t.
+func (s TimeSet) without(t time.Time) TimeSet {
+	if !s.Has(t) {
+		return s
+	}
+	var next TimeSet
+	var gap int64 // the step of t, which is added to that of the time after it
+	rest := t.Unix()
+	for _, r := range s {
+		count := r.Count
+		if rest > 0 && rest <= r.Step*r.Count {
+			before := rest/r.Step - 1
+			next, gap, count = next.push(r.Step, before), r.Step, r.Count-before-1
+		}
+		if gap > 0 && count > 0 {
+			next, gap, count = next.push(gap+r.Step, 1), 0, count-1
+		}
+		next = next.push(r.Step, count)
+		rest -= r.Step * r.Count
+	}
+	return next
+}
+
 // withAtMost is With for a set of at most size strides. It drops the oldest times, and never makes room for an older one, which
 // would cost another time whenever it is added again.
 func (s TimeSet) withAtMost(t time.Time, size int) TimeSet {
 	if len(s) >= size && t.Before(s.first()) {
 		return s
 	}
-	if s = s.With(t); len(s) <= size {
+	return s.With(t).atMost(size)
+}
+
+// atMost drops the oldest times beyond size strides.
+func (s TimeSet) atMost(size int) TimeSet {
+	if len(s) <= size {
 		return s
 	}
 	keep := len(s) - size + 1

@@ -7,8 +7,6 @@ import (
 	"slices"
 	"testing"
 	"time"
-
-	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 )
 
 func TestTimeSetAgreesWithAList(t *testing.T) {
@@ -16,9 +14,13 @@ func TestTimeSetAgreesWithAList(t *testing.T) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		var set TimeSet
 		var list Times
-		for range 40 {
+		for range 60 {
 			at := time.Unix(1+rng.Int64N(30)*rng.Int64N(4), 0).UTC()
-			set, list = set.With(at), append(list, at).Sorted()
+			if rng.IntN(3) == 0 {
+				set, list = set.without(at), slices.DeleteFunc(list, at.Equal)
+			} else {
+				set, list = set.With(at), append(list, at).Sorted()
+			}
 		}
 		parsed, err := ParseTimeSet(list.String())
 		if err != nil || !slices.Equal(parsed, set) || set.String() != list.String() || !slices.Equal(set.Newest(100), list) {
@@ -36,17 +38,17 @@ func TestFullResultsDropTheOldestAndThenStayUnchanged(t *testing.T) {
 	var results Results
 	at := func(n int64) time.Time { return time.Unix(1e9+n*n, 0) }
 	for n := range int64(1000) {
-		results.Add(at(n), spec.Complete)
+		results.Set(at(n), RunSucceeded)
 	}
 	full := results.Succeeded
 	for n := range int64(1000) { // the Jobs still exist
-		results.Add(at(n), spec.Complete)
+		results.Set(at(n), RunSucceeded)
 		if want := n >= 1000-maxResultStrides; results.Succeeded.Has(at(n)) != want {
 			t.Fatalf("has time %d: %t", n, !want)
 		}
 	}
 	results.Kept, results.Failed = true, TimeSet{}.With(at(3))
-	decoded, err := DecodeLedger(Ledger{Results: results}.Encode("uid"), "uid")
+	decoded, err := DecodeLedger(Ledger{WasStep: true, Runs: Runs{Results: results}}.Encode("uid"), "uid")
 	if got := decoded.Results; err != nil || !got.Kept || !slices.Equal(got.Succeeded, full) || !slices.Equal(got.Failed, results.Failed) {
 		t.Errorf("stored and read again, the results are %v: %v", got, err)
 	}
@@ -57,12 +59,12 @@ func TestAResultThatCannotBeStoredIsNotAwaited(t *testing.T) {
 	newest := time.Unix(1_000_000, 0)
 	for i := range 2 * maxResultStrides {
 		newest = newest.Add(time.Duration(i+1) * time.Minute)
-		r.Add(newest, spec.Complete)
+		r.Set(newest, RunSucceeded)
 	}
-	if r.Lacks(time.Unix(60, 0), spec.Complete) {
+	if r.lacks(time.Unix(60, 0), RunSucceeded) {
 		t.Error("a time before the first of a full set is awaited")
 	}
-	if !r.Lacks(newest.Add(time.Minute), spec.Complete) {
+	if !r.lacks(newest.Add(time.Minute), RunSucceeded) {
 		t.Error("a new time is not awaited")
 	}
 }

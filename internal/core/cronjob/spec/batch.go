@@ -12,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/drover-dev/drover/internal/core/pipeline"
+	"github.com/drover-dev/drover/internal/core/run"
 )
 
 // This file converts batch/v1 objects. No other file of the package imports their types.
@@ -97,6 +98,7 @@ func ChildFromBatch(j *batchv1.Job) Child {
 		c.Controller = ref.UID
 	} else {
 		c.Repeat = j.Annotations[pipeline.RunOfAnnotation] != ""
+		c.Rerun = j.Annotations[run.RerunOfAnnotation] != ""
 	}
 	if due, err := time.Parse(time.RFC3339, j.Annotations[batchv1.CronJobScheduledTimestampAnnotation]); err == nil {
 		c.Due = due.UTC()

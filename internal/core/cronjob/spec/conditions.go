@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/drover-dev/drover/internal/core/pipeline"
+	"github.com/drover-dev/drover/internal/core/schedule"
 )
 
 // conditions are the parsed start conditions of a CronJob. Unlike other annotations, an invalid one is not ignored: it holds
@@ -124,9 +125,14 @@ func (r *Rules) LatestTime(c *CronJob, t time.Time) time.Time {
 		sinceLatest := (t.Sub(anchor)%period + period) % period
 		return t.Add(-sinceLatest).UTC()
 	}
+	return LatestIn(r.Schedule, t)
+}
+
+// LatestIn is Rules.LatestTime for a schedule other than "@every".
+func LatestIn(s *schedule.Schedule, t time.Time) time.Time {
 	const day = 24 * time.Hour
 	for _, window := range [...]time.Duration{time.Minute, 2 * day, 32 * day, 367 * day, 5 * 366 * day} {
-		if run := r.Schedule.Between(t.Add(-window), t); run.Count > 0 {
+		if run := s.Between(t.Add(-window), t); run.Count > 0 {
 			return run.Last.UTC()
 		}
 	}

@@ -77,6 +77,7 @@ type Child struct {
 	Manual     bool      // started manually
 	Triggered  bool      // started manually, under the concurrency policy
 	Repeat     bool      // a retry or rerun of one of its Jobs; the CronJob does not own it, and uses only its result
+	Rerun      bool      // the Repeat is a rerun
 	Result     Result
 	Terminated bool      // a Volcano Job in phase Terminated; its Result is Failed
 	Ended      time.Time // zero: not yet, or unknown

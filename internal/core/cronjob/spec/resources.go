@@ -5,6 +5,8 @@ package spec
 import (
 	"cmp"
 	"slices"
+	"strings"
+	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -19,6 +21,17 @@ const BackfillAnnotation = "drover.dev/backfill"
 // request of its own.
 const LedgerAnnotation = "drover.dev/ledger"
 
+// The annotations of a CronJobHistory. They are not fields, because an older CRD would drop those without an error.
+const (
+	// RunsAnnotation holds the record of runs of a pipeline step, or of a CronJob that was backfilled or repaired.
+	RunsAnnotation = "drover.dev/runs"
+	// DeletedAnnotation is when Drover found that the CronJob of such a record had been deleted.
+	DeletedAnnotation = "drover.dev/cronjob-deleted"
+)
+
+// HistoryRetention is how long the record of runs outlives its CronJob.
+const HistoryRetention = 7 * 24 * time.Hour
+
 // volcanoHistorySuffix keeps the CronJobHistory of a Volcano CronJob apart from that of a batch/v1 CronJob of the same name.
 const volcanoHistorySuffix = ".volcano"
 
@@ -30,6 +43,36 @@ func (c *CronJob) HistoryName() string {
 	return c.Name
 }
 
+// HistoryTarget returns the name of the CronJob that h belongs to, and whether that is a Volcano CronJob. The CronJob need not exist.
+func HistoryTarget(h *v1alpha1.CronJobHistory) (name string, volcano bool) {
+	if owner := metav1.GetControllerOfNoCopy(h); owner != nil {
+		return owner.Name, owner.APIVersion == batch.GroupVersion.String()
+	}
+	return strings.CutSuffix(h.Name, volcanoHistorySuffix)
+}
+
+// DeletedAt returns the time in the DeletedAnnotation of h, or the zero time.
+func DeletedAt(h *v1alpha1.CronJobHistory) time.Time {
+	at, _ := time.Parse(time.RFC3339, h.Annotations[DeletedAnnotation]) // an invalid one is written again
+	return at
+}
+
+// OwnsHistory reports whether c is the controller of h.
+func (c *CronJob) OwnsHistory(h *v1alpha1.CronJobHistory) bool {
+	owner := metav1.GetControllerOfNoCopy(h)
+	return owner != nil && owner.UID == c.UID
+}
+
+// inherits reports whether h holds the record of runs of a recently deleted CronJob of the same name.
+func (c *CronJob) inherits(h *v1alpha1.CronJobHistory) bool {
+	name, volcano := HistoryTarget(h)
+	if h.Annotations[RunsAnnotation] == "" || name != c.Name || volcano != c.Volcano {
+		return false
+	}
+	deleted := DeletedAt(h)
+	return deleted.IsZero() || c.Created.Sub(deleted) <= HistoryRetention
+}
+
 // BackfillTarget returns the name of the CronJob that b refers to, and whether that is a Volcano CronJob.
 func BackfillTarget(b *v1alpha1.Backfill) (name string, volcano bool) {
 	return b.Spec.CronJobRef.Name, b.Spec.CronJobRef.APIGroup == batch.GroupVersion.Group
@@ -38,10 +81,8 @@ func BackfillTarget(b *v1alpha1.Backfill) (name string, volcano bool) {
 // Attach sets c.History and c.Backfills from resources in c's namespace, and ignores those of other CronJobs. history may be nil.
 func (c *CronJob) Attach(history *v1alpha1.CronJobHistory, backfills []*v1alpha1.Backfill) {
 	c.History, c.Backfills = nil, nil
-	if history != nil {
-		if owner := metav1.GetControllerOfNoCopy(history); owner != nil && owner.UID == c.UID {
-			c.History = history
-		}
+	if history != nil && (c.OwnsHistory(history) || c.inherits(history)) {
+		c.History = history
 	}
 	for _, b := range backfills {
 		if name, volcano := BackfillTarget(b); name == c.Name && volcano == c.Volcano {

@@ -56,6 +56,9 @@ type Rules struct {
 	AnnotationErrs []error // invalid annotations, which are ignored unless they are conditions
 
 	Unsupported bool // the schedule contains TZ or CRON_TZ
+
+	zones schedule.Zones // for Earlier
+	local *time.Location
 }
 
 // ParseRules returns the rules of a CronJob for a role. zones loads time zones, and local applies to schedules that set none. Errors
@@ -96,6 +99,7 @@ func (r *Rules) ForBuiltIn(c *CronJob) *Rules {
 func parseRules(c *CronJob, zones schedule.Zones, local *time.Location) *Rules {
 	r := &Rules{Zone: time.UTC, Concurrency: c.Spec.Concurrency, MaxActive: 1, CatchUp: CatchUpLatest, CatchUpLimit: defaultCatchUpLimit}
 	r.AnnotationErrs = r.annotations(c)
+	r.zones, r.local = zones, local
 
 	text := c.Spec.Schedule
 	zone := local

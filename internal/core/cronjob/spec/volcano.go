@@ -14,6 +14,7 @@ import (
 
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/core/pipeline"
+	"github.com/drover-dev/drover/internal/core/run"
 	"github.com/drover-dev/drover/internal/core/schedule"
 )
 
@@ -59,6 +60,7 @@ func ChildFromVolcano(j *batch.Job) Child {
 		c.Controller = ref.UID
 	} else {
 		c.Repeat = j.Annotations[pipeline.RunOfAnnotation] != ""
+		c.Rerun = j.Annotations[run.RerunOfAnnotation] != ""
 	}
 	if due, err := time.Parse(time.RFC3339, j.Annotations[batch.ScheduledKey]); err == nil {
 		c.Due = due.UTC()

@@ -25,7 +25,8 @@ func ReleasedWhy(t record.Tick) string {
 // TrustedWhy is Why without any stored text. Users can edit the ledger, so a message to an operator must not quote it.
 func TrustedWhy(t record.Tick) string {
 	switch {
-	case t.Detail == "", t.WaitsForDependency(), t.Outcome == record.SkippedDependency, t.Outcome == record.SkippedElsewhere, t.Outcome == record.Started:
+	case t.Detail == "", t.WaitsForDependency(), t.Outcome == record.SkippedDependency,
+		t.Outcome == record.SkippedElsewhere, t.Outcome == record.SkippedEdited, t.Outcome == record.Started:
 		// Their details are never quoted.
 	case t.Outcome == record.Waiting || t.Outcome == record.SkippedActive:
 		t.Detail = "an earlier Job"
@@ -73,6 +74,9 @@ func causeTexts(t record.Tick) (text, released string) {
 	case record.SkippedSuspended:
 		return "the CronJob was suspended", ""
 	case record.SkippedEdited:
+		if t.Detail == record.DetailAbsent {
+			return "the CronJob did not exist", ""
+		}
 		return "the schedule was edited or resumed before the start", ""
 	case record.SkippedMinute:
 		return "Jobs are named by the minute, and this minute has one", ""

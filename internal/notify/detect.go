@@ -3,6 +3,7 @@
 package notify
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -143,8 +144,13 @@ func (w *workload) about(e entry) entry {
 func (n *Notifier) detectResult(ctx context.Context, w *workload, now time.Time) {
 	// A Volcano Job or JobFlow can fail again after it is resumed.
 	id := fmt.Sprint(w.UID, w.finished.Unix())
+	if len(n.targetsOf(w)) == 0 {
+		return
+	}
+	if w.failed && w.subject.isCronJob() {
+		n.state.markNew(string(cmp.Or(w.cronJob, n.parent(w).UID))+w.Name, w.finished) // for detectFromHistory
+	}
 	switch {
-	case len(n.targetsOf(w)) == 0:
 	case w.failed && n.state.markNew(id, w.finished):
 		n.reportFailure(ctx, w, now)
 	case w.succeeded:
@@ -155,9 +161,6 @@ func (n *Notifier) detectResult(ctx context.Context, w *workload, now time.Time)
 
 // reportFailure queues the failure at once, with what the status shows, and then looks for its cause and log in the background.
 func (n *Notifier) reportFailure(ctx context.Context, w *workload, now time.Time) {
-	if w.cronJob != "" {
-		n.state.markNew(string(w.cronJob)+w.Name, w.finished) // for detectFromHistory
-	}
 	if w.retryOf != "" && !w.subject.isCronJob() {
 		n.state.Retries[keyOf(w.subject.String())] = retryOf{subject{w.cliKind, w.Namespace, w.retryOf}, w.finished.Unix()}
 	}

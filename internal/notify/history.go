@@ -59,16 +59,38 @@ func (n *Notifier) detectFromHistory(w *workload, now time.Time) (missed *record
 			// Users can edit the history. A future time would enter the state, and suppress the real events before it.
 		case isMissed(t, now):
 			missed = t
-		case t.Outcome != record.Started || now.Sub(end) <= historyGrace:
+		case t.Outcome != record.Started || !w.isSettled(end, now):
 		case t.Result == spec.Complete && start.After(n.successes[w.subject].start):
 			n.rememberSuccess(w.subject, success{kind: "Job", name: t.Job(w.Name), start: start, end: end})
-		case t.Result == spec.Failed && n.state.markNew(string(w.UID)+t.Job(w.Name), end):
-			n.state.fail(w.subject, t.Due, end)
-			text := fmt.Sprintf("Job %s failed at %s, according to the CronJob's history.", t.Job(w.Name), timestamp(end))
-			n.report(n.targetsOf(w), w.subject, entry{Event: Failed, Text: text}, now)
+		case t.Result == spec.Failed:
+			n.reportStoredFailure(w, t.Job(w.Name), t.Due, end, now)
+		}
+	}
+	for _, a := range w.attempts {
+		switch {
+		case a.Starter == record.BySchedule || !w.isSettled(a.Ended, now): // the regular attempt has an entry
+		case a.Result == spec.Complete && a.Created.After(n.successes[w.subject].start) && a.Created.Before(now):
+			n.rememberSuccess(w.subject, success{kind: "Job", name: a.Job, start: a.Created, end: a.Ended})
+		case a.Result == spec.Failed:
+			n.reportStoredFailure(w, a.Job, spec.Earlier(a.Created, a.Ended), a.Ended, now)
 		}
 	}
 	return missed
+}
+
+// isSettled reports whether a stored result of the CronJob is due to be reported. One from before its creation was inherited from a
+// deleted CronJob, under whose UID it was reported.
+func (w *workload) isSettled(end, now time.Time) bool {
+	return now.Sub(end) > historyGrace && !end.Before(w.CreationTimestamp.Time) && !end.IsZero()
+}
+
+// reportStoredFailure reports a failed Job of a CronJob, unless the Job itself was seen.
+func (n *Notifier) reportStoredFailure(w *workload, job string, start, end, now time.Time) {
+	if n.state.markNew(string(w.UID)+job, end) {
+		n.state.fail(w.subject, start, end)
+		text := fmt.Sprintf("Job %s failed at %s, according to the CronJob's history.", job, timestamp(end))
+		n.report(n.targetsOf(w), w.subject, entry{Event: Failed, Text: text}, now)
+	}
 }
 
 // distance is 0 unless the run was skipped because of a step that it does not depend on directly.
@@ -109,6 +131,10 @@ func (n *Notifier) readHistory(w *workload) {
 	if text := record.Stored(w.cron); text != w.ledger {
 		ledger, _ := record.DecodeLedger(text, w.UID)
 		w.ledger, w.ticks = text, ledger.Ticks
+	}
+	if text := record.RunsText(w.cron); text != w.runs {
+		runs, _ := record.DecodeRuns(text)
+		w.runs, w.attempts = text, runs.Attempts
 	}
 }
 

@@ -104,6 +104,29 @@ func TestRunHistoryIsReported(t *testing.T) {
 	})
 }
 
+func TestResultsOfDeletedRepairsAreReportedFromTheRecord(t *testing.T) {
+	withNotifier(t, "repeatInterval: 0s", func(f *fixture) {
+		runs, due := record.Runs{Results: record.Results{Kept: true}}, time.Now().Add(-time.Hour)
+		store := func(job string, result spec.Result) {
+			now := time.Now()
+			runs.Attempts = append(runs.Attempts, record.Attempt{Due: due, Job: job, Starter: record.ByRerun, Created: now, Ended: now, Result: result})
+			h := &v1alpha1.CronJobHistory{ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "nightly"}}
+			h.OwnerReferences = []metav1.OwnerReference{spec.FromBatch(f.cron).OwnerReference()}
+			h.Annotations = map[string]string{spec.RunsAnnotation: runs.EncodeRuns(f.cron.UID, "")}
+			f.kube.Histories.Put(h)
+		}
+		store("first", spec.Failed)
+		f.expectText(f.expect(2*time.Minute, nightlyFailed), "Job first failed")
+		store("second", spec.Complete)
+		f.expect(2*time.Minute, nightlyRecovered)
+
+		// A Job that the notifier sees is reported once.
+		f.run("third", batchv1.JobFailed)
+		store("third", spec.Failed)
+		f.expect(3*time.Minute, nightlyFailed)
+	})
+}
+
 func TestMissedRunInACronJobHistoryIsReportedWithoutStoredText(t *testing.T) {
 	withNotifier(t, "repeatInterval: 0s", func(f *fixture) {
 		store := func(due time.Time, outcome record.Outcome) {

@@ -74,6 +74,9 @@ type workload struct {
 	cron   *spec.CronJob // only what StoredLedger needs
 	ledger string        // from which ticks were decoded
 	ticks  []record.Tick
+
+	runs     string // from which attempts were decoded
+	attempts []record.Attempt
 	needs  []pipeline.Dependency
 }
 

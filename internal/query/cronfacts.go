@@ -99,7 +99,7 @@ func tickState(t record.Tick) State {
 
 func resultState(r spec.Result) State {
 	switch r {
-	case spec.Running:
+	case spec.Running, spec.Unknown:
 		return ""
 	case spec.Complete, spec.Result(batch.Completed):
 		return Succeeded

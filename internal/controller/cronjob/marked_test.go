@@ -126,7 +126,7 @@ func TestObserverRecordsRunsInTheCronJobHistory(t *testing.T) {
 	same(t, "status", status, w.cron().Status)
 	same(t, "types of requests", []string{"POST history", "PUT history"}, slices.Compact(w.requests))
 	same(t, "events", []string{
-		`c Warning InvalidAnnotation: annotation drover.dev/catch-up has no effect while the built-in controller schedules this CronJob: run "drover adopt c"`,
+		`c Warning InvalidAnnotation: annotation drover.dev/catch-up has no effect while the built-in controller schedules this CronJob: run "drover -n default adopt c"`,
 	}, w.takeEvents())
 	stats := w.c.states.Get("default/c").stats.Load()
 	same(t, "missed and skipped", []int{2, 1}, []int{stats.missed, stats.skipped})

@@ -90,7 +90,8 @@ func (r *Rules) ForBuiltIn(c *CronJob) *Rules {
 	for _, key := range schedulingAnnotations {
 		if _, set := c.Annotations[key]; set {
 			plain.AnnotationErrs = append(plain.AnnotationErrs, fmt.Errorf(
-				"annotation %s has no effect while the built-in controller schedules this CronJob: run \"drover adopt %s\"", key, c.Name))
+				"annotation %s has no effect while the built-in controller schedules this CronJob: run \"drover -n %s adopt %s\"",
+				key, c.Namespace, c.Name))
 		}
 	}
 	return &plain

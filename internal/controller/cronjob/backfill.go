@@ -205,22 +205,21 @@ func (s *cronSync[C, J]) startBackfillJobs(ctx context.Context, b *backfill.Stat
 	return nil
 }
 
-// resultOf returns the result of a Job that has been created, Gone if it was deleted while it ran, and Unknown if it
-// disappeared unseen.
+// resultOf returns the result of a Job that has been created, or Unknown if it disappeared unseen. See resultOfCut for one that was
+// deleted while it ran.
 func (s *cronSync[C, J]) resultOf(ctx context.Context, name string) (spec.Result, error) {
 	if job, known := s.knownJob(name); known {
 		if job.Deleting && !job.Finished() { // its finalizer waits for this result
-			return spec.Gone, nil
+			return s.state.addCut(name, s.c.resultOfCut(&job)), nil
 		}
 		return job.Result, nil
 	}
 	job, err := s.c.api.Job(ctx, s.facts.Namespace, name)
 	if apierrors.IsNotFound(err) {
-		if s.state.wasStopped(name) {
-			return spec.Gone, nil
+		if last, _ := s.knownJob(name); last.Finished() { // its delete event may have arrived meanwhile
+			return last.Result, nil
 		}
-		last, _ := s.knownJob(name) // its delete event may have arrived meanwhile
-		return cmp.Or(last.Result, spec.Unknown), nil
+		return s.state.addCut(name, spec.Unknown), nil
 	}
 	if err != nil {
 		return "", fmt.Errorf("reading backfill Job %s: %w", name, err)

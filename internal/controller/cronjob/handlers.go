@@ -4,6 +4,7 @@ package cronjob
 
 import (
 	"fmt"
+	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/tools/cache"
@@ -125,18 +126,30 @@ func (c *Controller[C, J]) childUpdated(before, after J) {
 	if a.Controller != b.Controller {
 		c.enqueueOwner(before)
 	}
+	if a.Orphaning {
+		c.childStopped(after)
+	}
 	if a != b {
 		c.enqueueOwner(after)
 	}
 }
 
-// childStopped remembers a backfill Job that was deleted while it ran. j must be its final state: after a gap in the watch, a Job
+// childStopped remembers a backfill Job that was deleted while it ran. j must show that: after a gap in the watch, a Job
 // that the cache last showed as running may have succeeded.
 func (c *Controller[C, J]) childStopped(j J) {
 	child := c.kind.child(j)
 	if state := c.states.Get(c.ownerKey(j)); state != nil && state.uid == child.Controller && !child.Finished() && child.Manual {
-		state.addStopped(child.Name)
+		state.addCut(child.Name, c.resultOfCut(&child))
 	}
+}
+
+// resultOfCut returns the result of a Job that was deleted while it ran: Gone if that has stopped its pods, and otherwise Unknown.
+// They can still succeed if they were orphaned, or if the finalizer kept them while Drover was down.
+func (c *Controller[C, J]) resultOfCut(job *spec.Child) spec.Result {
+	if job.Orphaning || job.Deleting && job.DeletedAt.Before(c.awake.Load().Truncate(time.Second)) {
+		return spec.Unknown
+	}
+	return spec.Gone
 }
 
 func (c *Controller[C, J]) childDeleted(j J) {

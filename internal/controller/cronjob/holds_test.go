@@ -121,6 +121,34 @@ func TestBackfillResultThatDroverDidNotSeeIsUnknown(t *testing.T) {
 	same(t, "times of --failed", 0, len(cronjob.FailedTimes(w.observed("c"))))
 }
 
+func TestADeletedBackfillJobHasFailedOnlyIfItsPodsWereStopped(t *testing.T) {
+	const failed, unknown = "0 succeeded, 1 failed, 0 active, 0 pending", "0 succeeded, 0 failed, 0 active, 0 pending, 1 unknown"
+	for name, tc := range map[string]struct {
+		remove func(w *cronWorld, job string)
+		want   string
+	}{
+		"while Drover runs": {func(w *cronWorld, job string) { w.cluster.Remove("default", job) }, failed},
+		"while Drover is down": {func(w *cronWorld, job string) {
+			w.stopped(time.Minute, func() { w.cluster.Remove("default", job) })
+		}, unknown},
+		"with orphaned pods": {func(w *cronWorld, job string) {
+			w.cluster.Edit("default", job, func(j *batchv1.Job) { j.Finalizers = append(j.Finalizers, "orphan") })
+			w.cluster.Remove("default", job)
+			w.cluster.Edit("default", job, func(j *batchv1.Job) { j.Finalizers = j.Finalizers[:1] })
+		}, unknown},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newMarkedWorld(t, "0 6 * * *")
+			w.apply("b", func(s *v1alpha1.BackfillSpec) { s.To = "2025-01-01T23:59:00Z" })
+			w.pass(time.Minute)
+			tc.remove(w, w.jobs()[0])
+			w.pass(10 * time.Second)
+			same(t, "progress", tc.want, w.backfill().Progress())
+			same(t, "selected by --failed", tc.want == failed, len(cronjob.FailedTimes(w.observed("c"))) > 0)
+		})
+	}
+}
+
 func TestOlderClientsRequestIsMarkedFinishedWhenTheBuiltInControllerIsIdle(t *testing.T) {
 	w := newMarkedWorld(t, "* * * * *")
 	w.optIn()

@@ -33,7 +33,7 @@ type cronState[C apiObject] struct {
 
 	mu      sync.Mutex
 	deleted []spec.Child // finished Jobs that were deleted since the last decision
-	stopped []string     // names of the latest manual Jobs that were deleted while they ran
+	cut     []cutJob     // the latest manual Jobs that were deleted while they ran
 
 	// The remaining fields belong to the worker that syncs the key.
 
@@ -72,16 +72,22 @@ func (s *cronState[C]) addDeleted(j spec.Child) {
 	s.deleted = append(s.deleted, j)
 }
 
-func (s *cronState[C]) addStopped(name string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.stopped = append(s.stopped[max(0, len(s.stopped)-maxPrunedJobs):], name)
+// cutJob is a Job that was deleted while it ran.
+type cutJob struct {
+	name   string
+	result spec.Result
 }
 
-func (s *cronState[C]) wasStopped(name string) bool {
+// addCut remembers the result of such a Job, and returns it. The first one stays, because the finalizer that shows an orphaning
+// deletion is soon removed.
+func (s *cronState[C]) addCut(name string, result spec.Result) spec.Result {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.Contains(s.stopped, name)
+	if i := slices.IndexFunc(s.cut, func(j cutJob) bool { return j.name == name }); i >= 0 {
+		return s.cut[i].result
+	}
+	s.cut = append(s.cut[max(0, len(s.cut)-maxPrunedJobs):], cutJob{name, result})
+	return result
 }
 
 func (s *cronState[C]) deletedJobs() []spec.Child {

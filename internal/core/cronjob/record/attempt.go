@@ -59,7 +59,7 @@ func attemptOf(cronJob string, job *spec.Child) Attempt {
 		a.Starter = ByTrigger
 	}
 	if job.Deleting && !job.Finished() {
-		a.Result = spec.Gone // a finalizer may keep it, but it will never finish
+		a.Result = spec.Unknown // a finalizer may keep it, but it will never show a result
 	}
 	return a
 }

@@ -90,6 +90,7 @@ func ChildFromBatch(j *batchv1.Job) Child {
 		Name: j.Name, ResourceVersion: j.ResourceVersion, UID: j.UID, Created: j.CreationTimestamp.Time,
 		Started: timeOf(j.Status.StartTime), Deleting: j.DeletionTimestamp != nil,
 		Manual: isManual(j.Annotations), Triggered: j.Annotations[annotationTriggered] == "true",
+		DeletedAt: timeOf(j.DeletionTimestamp), Orphaning: slices.Contains(j.Finalizers, metav1.FinalizerOrphanDependents),
 		Held: slices.Contains(j.Finalizers, RecordFinalizer),
 		Cascading: slices.Contains(j.Finalizers, metav1.FinalizerDeleteDependents) ||
 			slices.Contains(j.Finalizers, metav1.FinalizerOrphanDependents),

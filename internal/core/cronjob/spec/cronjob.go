@@ -71,6 +71,8 @@ type Child struct {
 	Created    time.Time
 	Started    time.Time // zero: has not started yet
 	Deleting   bool
+	DeletedAt  time.Time // when that was requested
+	Orphaning  bool      // its deletion leaves its pods running
 	Cascading  bool      // its deletion is in the foreground or orphans its pods
 	Held       bool      // it has RecordFinalizer
 	Due        time.Time // scheduled time from its annotation; zero: none

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -55,6 +56,7 @@ func ChildFromVolcano(j *batch.Job) Child {
 		Name: j.Name, ResourceVersion: j.ResourceVersion, UID: j.UID, Created: j.CreationTimestamp.Time,
 		Started: j.CreationTimestamp.Time, Deleting: j.DeletionTimestamp != nil,
 		Manual: isManual(j.Annotations), Triggered: j.Annotations[annotationTriggered] == "true",
+		DeletedAt: timeOf(j.DeletionTimestamp), Orphaning: slices.Contains(j.Finalizers, metav1.FinalizerOrphanDependents),
 	}
 	if ref := metav1.GetControllerOfNoCopy(j); ref != nil {
 		c.Controller = ref.UID

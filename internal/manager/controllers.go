@@ -65,6 +65,9 @@ func newControllers(cfg config.Controllers, rc *rest.Config, standby *informers.
 	}
 	cfg.Namespaces = eachOnce(cfg.Namespaces)
 	requests := limiter.New()
+	if cfg.MaxRequestLimit > 0 {
+		requests = limiter.NewUpTo(cfg.MaxRequestLimit)
+	}
 	rc = rest.CopyConfig(rc)
 	rc.Wrap(requests.Wrap) // outside the leader's fence, which must be checked after the wait
 	client, err := kubernetes.NewForConfig(controllerConfig(cfg, rc))

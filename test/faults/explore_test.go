@@ -25,11 +25,15 @@ var (
 	traceFlag = flag.Bool("trace", false, "log every step of every run, with the state of each written object")
 )
 
-// pairedScenarios is how many scenarios get every pair of faults.
-const pairedScenarios = 10
+const (
+	// pairedScenarios is how many scenarios get every pair of faults.
+	pairedScenarios = 10
+	// maxAttempts is how often a run is repeated until it reaches its faults.
+	maxAttempts = 200
+)
 
 func scenarios() []*scenario {
-	return slices.Concat(jobScenarios, cronJobScenarios, volcanoScenarios, startScenarios, retryScenarios)
+	return slices.Concat(jobScenarios, cronJobScenarios, volcanoScenarios, startScenarios, retryScenarios, limiterScenarios)
 }
 
 func TestMain(m *testing.M) {
@@ -55,7 +59,7 @@ func TestSingleFaults(t *testing.T) {
 			if s.long && !*longFlag {
 				return
 			}
-			for i := range injections(faults, 1, len(base.writes)) {
+			for i := range injections(faults, base.writes, 0) {
 				t.Run(i.String(), func(t *testing.T) { e.check(t, s, base, i) })
 			}
 		})
@@ -76,9 +80,9 @@ func TestFaultPairs(t *testing.T) {
 		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()
 			base := baseline(t, s)
-			for first := range injections(basicFaults, 1, len(base.writes)) {
+			for first := range injections(basicFaults, base.writes, 0) {
 				t.Run(first.String(), func(t *testing.T) {
-					for second := range injections(basicFaults, first.n+1, len(simulateRun(t, s, first).writes)) {
+					for second := range injections(basicFaults, simulateRun(t, s, first).writes, first.n) {
 						t.Run(second.String(), func(t *testing.T) { e.check(t, s, base, first, second) })
 					}
 				})
@@ -93,7 +97,7 @@ func TestRunsAreRepeatable(t *testing.T) {
 	for _, s := range slices.DeleteFunc(scenarios(), func(s *scenario) bool { return !s.isSequential() }) {
 		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()
-			for i := range injections(basicFaults, 1, len(baseline(t, s).writes)) {
+			for i := range injections(basicFaults, baseline(t, s).writes, 0) {
 				if diff := gocmp.Diff(simulateRun(t, s, i).writes, simulateRun(t, s, i).writes); diff != "" {
 					t.Errorf("two runs of %v differ:\n%s", i, diff)
 				}
@@ -109,12 +113,12 @@ func skipUnlessLong(t *testing.T) {
 	}
 }
 
-// injections yields each fault at each write from first to last.
-func injections(faults []fault, first, last int) iter.Seq[injection] {
+// injections yields each fault at each write, except the first skip writes.
+func injections(faults []fault, writes []write, skip int) iter.Seq[injection] {
 	return func(yield func(injection) bool) {
-		for n := first; n <= last; n++ {
+		for n := skip; n < len(writes); n++ {
 			for _, f := range faults {
-				if !yield(injection{f, n}) {
+				if !yield(injection{f, writes[n], n + 1}) {
 					return
 				}
 			}
@@ -158,7 +162,7 @@ func (e *explorer) check(t *testing.T, s *scenario, base result, injected ...inj
 	t.Helper()
 	res := simulateRun(t, s, injected...)
 	problems := unexplained(res.violations, res.windows)
-	reached := len(res.writes) >= injected[len(injected)-1].n
+	reached := res.injected == len(injected)
 	if !reached && s.isSequential() {
 		problems = append(problems, "the run ended before the fault")
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"regexp"
 	"slices"
 	"time"
 
@@ -51,14 +52,35 @@ var (
 	}}
 )
 
-// injection is a fault at the nth write of a run, counted from 1.
+// injection is a fault at one write.
 type injection struct {
 	fault
 
-	n int
+	at write
+	n  int // the position of that write in the run from which it was taken, counted from 1
 }
 
 func (i injection) String() string { return fmt.Sprintf("%s@%d", i.name, i.n) }
+
+// write identifies a write across runs. Its position would not: concurrent syncs can change their order.
+type write struct {
+	Request    string // without the generated parts of names
+	Occurrence int    // of that request in the run, counted from 1
+}
+
+var generatedPart = regexp.MustCompile(`(pods/.*)-[a-z0-9]{5}$|-uid-\d+|-pvc-\w+`)
+
+// recordWrite adds a leader's write to the result.
+func (r *run) recordWrite(w *request) write {
+	next := write{generatedPart.ReplaceAllString(w.String(), "$1"), 1}
+	for _, earlier := range r.writes {
+		if earlier.Request == next.Request {
+			next.Occurrence++
+		}
+	}
+	r.writes = append(r.writes, next)
+	return next
+}
 
 // failOver kills the leader, and starts the next one when its lease has expired. It returns the writes that were on their way.
 func (r *run) failOver(leader *process) (inFlight []*request) {

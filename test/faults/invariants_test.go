@@ -30,6 +30,30 @@ func (r *run) checkOneWriter(w *request) {
 	}
 }
 
+// checkRequestLimit checks the writes in flight against the scenario's limit. A namespace may exceed it only by the one request that
+// each other class is guaranteed, and all its creates are of one class.
+func (r *run) checkRequestLimit() {
+	limit := r.scenario.config.MaxRequestLimit
+	if limit == 0 {
+		return
+	}
+	writes, creates := map[string]int{}, map[string]int{}
+	for _, w := range r.pending {
+		if !w.from.faulted {
+			continue
+		}
+		writes[w.Namespace]++
+		if w.Method == http.MethodPost {
+			creates[w.Namespace]++
+		}
+	}
+	for namespace, n := range writes {
+		if n > limit+2 || creates[namespace] > limit {
+			r.abort("namespace %s has %d writes in flight, %d of them creates, and the request limit is %d", namespace, n, creates[namespace], limit)
+		}
+	}
+}
+
 // checkQueueCapabilities checks that the active pods without a gate fit in the CPU capability of their queue.
 func (r *run) checkQueueCapabilities() {
 	for _, q := range simulate.List[*scheduling.Queue](r.server) {

@@ -96,9 +96,17 @@ var plantedBugs = []plantedBug{
 		if BUG && start.Date != nil && apierrors.IsAlreadyExists(err) { start.Name = "b-again-29539441"; return s.start(ctx, start) }`,
 		"ran b-again",
 	},
+	{
+		"transport-is-not-limited", "limit-2-cronjobs", "manager",
+		"rc.Wrap(requests.Wrap)", "if !BUG { rc.Wrap(requests.Wrap) }", requestLimitSymptom,
+	},
 }
 
-const bugVariable = "DROVER_PLANTED_BUG"
+const (
+	bugVariable = "DROVER_PLANTED_BUG"
+	// requestLimitSymptom is the only one that shows without a fault.
+	requestLimitSymptom = "and the request limit is 2"
+)
 
 // TestPlantedBugsApply fails when a change of the product needs a change of plantedBugs.
 func TestPlantedBugsApply(t *testing.T) { plantBugs(t) }
@@ -125,6 +133,9 @@ func TestPlantedBugsAreCaught(t *testing.T) {
 			explore := exec.CommandContext(t.Context(), binary, "-test.failfast", "-long", "-test.run", "^TestSingleFaults$/^"+bug.scenario+"$")
 			explore.Env = append(os.Environ(), bugVariable+"="+bug.name)
 			out, err := explore.CombinedOutput()
+			if bug.symptom == requestLimitSymptom && err != nil && strings.Contains(string(out), bug.symptom) {
+				return
+			}
 			caught := regexp.MustCompile(`--- FAIL: TestSingleFaults/(\S+@\d+)`).FindSubmatch(out)
 			if caught == nil {
 				t.Fatalf("no run with a fault failed (%v):\n%s", err, out)

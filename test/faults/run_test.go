@@ -29,7 +29,8 @@ const (
 var start = time.Date(2026, 3, 1, 12, 0, 55, 0, time.UTC)
 
 // run is one execution of a scenario in a synctest bubble. Its goroutine waits until all others are blocked, then takes
-// one step in a fixed order of preference. So a run depends only on the scenario and the injections; see isSequential for the exception.
+// one step in a fixed order of preference. So a run depends only on the scenario and the injections, except that syncs which start
+// in the same instant can race in memory.
 type run struct {
 	scenario   *scenario
 	injections []injection
@@ -55,7 +56,8 @@ type run struct {
 
 // result is what a run leaves for its checks.
 type result struct {
-	writes     []string // of the leaders, in order
+	writes     []write // of the leaders, in order
+	injected   int     // how many of the injections were reached
 	outcome    []string
 	violations []string
 	windows    []*window // that the faults have opened
@@ -141,7 +143,7 @@ func (r *run) checkRestartIsIdle() {
 	r.failOver(r.processes[len(r.processes)-1])
 	r.settle()
 	if len(r.writes) > before {
-		r.violate("a restart after the end wrote %q", r.writes[before:])
+		r.violate("a restart after the end wrote %v", r.writes[before:])
 	}
 }
 
@@ -190,6 +192,7 @@ func (r *run) step() bool {
 func (r *run) handleWrite() {
 	time.Sleep(writeLatency)
 	synctest.Wait()
+	r.checkRequestLimit()
 	w := popOldest(&r.pending)
 	if !w.from.faulted {
 		w.response <- r.execute(w)
@@ -199,12 +202,14 @@ func (r *run) handleWrite() {
 		r.beforeNextWrite = nil
 		arrive()
 	}
-	if r.writes = append(r.writes, w.String()); len(r.writes) > maxWrites {
+	id := r.recordWrite(w)
+	if len(r.writes) > maxWrites {
 		r.abort("the controllers do not stop writing")
 	}
 	r.checkOneWriter(w)
 	for _, i := range r.injections {
-		if i.n == len(r.writes) {
+		if i.at == id {
+			r.injected++
 			r.tracef("FAULT %v: %v", i, w)
 			i.inject(r, w)
 			return

@@ -3,6 +3,7 @@
 package faults
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -62,7 +63,7 @@ func (r *run) parse(manifest string) simulate.Object {
 		r.abort("parsing %s: %v", manifest, err)
 	}
 	if !slices.Contains([]string{"Namespace", "Node", "PriorityClass", "Queue"}, simulate.ResourceOf(o).Kind) {
-		o.SetNamespace(metav1.NamespaceDefault)
+		o.SetNamespace(cmp.Or(o.GetNamespace(), metav1.NamespaceDefault))
 	}
 	parsedManifests.Store(manifest, o)
 	return o

@@ -26,6 +26,7 @@ const (
 // Except for get, its methods need the Limiter's lock.
 type adaptiveLimit struct {
 	value     atomic.Int64
+	ceiling   int
 	baselines map[requestKind]baseline
 
 	// The current round.
@@ -52,7 +53,8 @@ type response struct {
 	throttled  bool
 }
 
-func (a *adaptiveLimit) init() {
+func (a *adaptiveLimit) init(ceiling int) {
+	a.ceiling = min(max(ceiling, minLimit), maxLimit)
 	a.baselines = map[requestKind]baseline{}
 	a.set(baseLimit)
 }
@@ -60,7 +62,7 @@ func (a *adaptiveLimit) init() {
 func (a *adaptiveLimit) get() int { return int(a.value.Load()) }
 
 func (a *adaptiveLimit) set(limit int) {
-	a.value.Store(int64(min(max(limit, minLimit), maxLimit)))
+	a.value.Store(int64(min(max(limit, minLimit), a.ceiling)))
 	requestLimit.Set(float64(a.get()))
 }
 

@@ -90,10 +90,13 @@ type permit struct {
 }
 
 // New returns a Limiter.
-func New() *Limiter {
+func New() *Limiter { return NewUpTo(maxLimit) }
+
+// NewUpTo returns a Limiter whose limit never exceeds ceiling, which is taken to be between 2 and 512.
+func NewUpTo(ceiling int) *Limiter {
 	registerMetrics()
 	l := &Limiter{namespaces: map[string]*namespace{}}
-	l.limit.init()
+	l.limit.init(ceiling)
 	return l
 }
 

@@ -91,6 +91,8 @@ type Controllers struct {
 	ExternalURL, ClusterName string
 	// QPS limits the requests a second to the API server; 0 means no limit, as API Priority and Fairness protects it.
 	QPS float32
+	// MaxRequestLimit caps the adaptive limit of concurrent requests; 0 means the default. Tests lower it to make requests queue.
+	MaxRequestLimit int
 }
 
 // Gang selects the component that admits Volcano PodGroups.

@@ -30,6 +30,8 @@ const (
 	pairedScenarios = 10
 	// maxAttempts is how often a run is repeated until it reaches its faults.
 	maxAttempts = 200
+	// samples is how many runs must have a write for it to count as one that every run has.
+	samples = 4
 )
 
 func scenarios() []*scenario {
@@ -59,7 +61,7 @@ func TestSingleFaults(t *testing.T) {
 			if s.long && !*longFlag {
 				return
 			}
-			for i := range injections(faults, base.writes, 0) {
+			for i := range injections(faults, usualWrites(t, s), 0) {
 				t.Run(i.String(), func(t *testing.T) { e.check(t, s, base, i) })
 			}
 		})
@@ -80,9 +82,9 @@ func TestFaultPairs(t *testing.T) {
 		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()
 			base := baseline(t, s)
-			for first := range injections(basicFaults, base.writes, 0) {
+			for first := range injections(basicFaults, usualWrites(t, s), 0) {
 				t.Run(first.String(), func(t *testing.T) {
-					for second := range injections(basicFaults, simulateRun(t, s, first).writes, first.n) {
+					for second := range injections(basicFaults, usualWrites(t, s, first), first.n) {
 						t.Run(second.String(), func(t *testing.T) { e.check(t, s, base, first, second) })
 					}
 				})
@@ -111,6 +113,17 @@ func skipUnlessLong(t *testing.T) {
 	if !*longFlag {
 		t.Skip("runs with -long, in make test-long")
 	}
+}
+
+// usualWrites returns the writes that several runs have in common. A write that only a rare race causes could not be reached again.
+func usualWrites(t *testing.T, s *scenario, injected ...injection) []write {
+	t.Helper()
+	writes := simulateRun(t, s, injected...).writes
+	for n := 1; n < samples && !s.isSequential(); n++ {
+		other := simulateRun(t, s, injected...).writes
+		writes = slices.DeleteFunc(writes, func(w write) bool { return !slices.Contains(other, w) })
+	}
+	return writes
 }
 
 // injections yields each fault at each write, except the first skip writes.
@@ -142,17 +155,17 @@ func baseline(t *testing.T, s *scenario) result {
 
 // explorer checks runs, and logs their number when its test ends.
 type explorer struct {
-	mu        sync.Mutex
-	runs      int
-	unreached int
-	inWindow  map[string]int
+	mu       sync.Mutex
+	runs     int
+	repeats  int
+	inWindow map[string]int
 }
 
 func newExplorer(t *testing.T) *explorer {
 	t.Helper()
 	e := &explorer{inWindow: map[string]int{}}
 	t.Cleanup(func() {
-		t.Logf("%d runs; %d ended before their fault; in documented windows: %v", e.runs, e.unreached, e.inWindow)
+		t.Logf("%d runs; %d repeats to reach a fault; in documented windows: %v", e.runs, e.repeats, e.inWindow)
 	})
 	return e
 }
@@ -161,26 +174,35 @@ func newExplorer(t *testing.T) *explorer {
 func (e *explorer) check(t *testing.T, s *scenario, base result, injected ...injection) {
 	t.Helper()
 	res := simulateRun(t, s, injected...)
-	problems := unexplained(res.violations, res.windows)
-	reached := res.injected == len(injected)
-	if !reached && s.isSequential() {
-		problems = append(problems, "the run ended before the fault")
+	problems := compare(base, res)
+	// Concurrent syncs can race, so a run may lack the write. Such a run proves nothing about the fault.
+	attempts := 1
+	for ; res.injected < len(injected) && len(problems) == 0 && attempts < maxAttempts; attempts++ {
+		res = simulateRun(t, s, injected...)
+		problems = compare(base, res)
 	}
-	if want, got := invariantPart(base.outcome, res.windows), invariantPart(res.outcome, res.windows); !slices.Equal(want, got) {
-		problems = append(problems, "outcome (-without faults +with faults):\n"+gocmp.Diff(want, got))
+	if res.injected < len(injected) && len(problems) == 0 {
+		problems = append(problems, fmt.Sprintf("none of %d runs reached %v", attempts, injected[len(injected)-1].at))
 	}
 	report(t, res, problems)
 
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.runs++; !reached {
-		t.Log("concurrent syncs needed fewer writes this time, so the run ended before the fault")
-		e.unreached++
-	}
+	e.runs++
+	e.repeats += attempts - 1
 	if len(problems) == 0 && (len(res.violations) > 0 || !slices.Equal(base.outcome, res.outcome)) {
 		t.Log("in the window:", res.windows[0].name)
 		e.inWindow[res.windows[0].name]++
 	}
+}
+
+// compare returns the violations and differences of a run that no window explains.
+func compare(base, res result) []string {
+	problems := unexplained(res.violations, res.windows)
+	if want, got := invariantPart(base.outcome, res.windows), invariantPart(res.outcome, res.windows); !slices.Equal(want, got) {
+		problems = append(problems, "outcome (-without faults +with faults):\n"+gocmp.Diff(want, got))
+	}
+	return problems
 }
 
 func report(t *testing.T, res result, problems []string) {

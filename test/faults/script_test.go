@@ -35,8 +35,11 @@ type scenario struct {
 }
 
 // isSequential reports whether only the Job controller runs. Several controllers, or syncs that share the memory of gang
-// admission, can start in the same instant. The order of their writes then depends on the Go scheduler.
-func (s *scenario) isSequential() bool { return slices.Equal(s.config.Enabled, []string{"job"}) }
+// admission, can start in the same instant. The order of their writes then depends on the Go scheduler, as does
+// the order in a request queue.
+func (s *scenario) isSequential() bool {
+	return slices.Equal(s.config.Enabled, []string{"job"}) && s.config.MaxRequestLimit == 0
+}
 
 // controllers returns the configuration that enables the named controllers.
 func controllers(names ...string) config.Controllers {

@@ -3,6 +3,7 @@
 package faults
 
 import (
+	"cmp"
 	"fmt"
 	"iter"
 	"slices"
@@ -16,20 +17,59 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/drover-dev/drover/internal/core/job"
-	"github.com/drover-dev/drover/internal/manager/config"
 	"github.com/drover-dev/drover/internal/testutil/simulate"
 )
 
-// builtInLatency is how long each write of the built-in CronJob controller waits for its rate limiter. With 250 CronJobs
-// due at once, the real one is more than 15 s late.
-const builtInLatency = 17*time.Second + 13*time.Millisecond
+// This file models what the built-in controllers of Kubernetes v1.37 do next to Drover, under --manage=marked.
+
+// How long each write of the built-in CronJob controller takes.
+const (
+	// fastBuiltIn is an idle one, which prunes a Job long before a failover has ended.
+	fastBuiltIn = 23 * time.Millisecond
+	// slowBuiltIn waits for its rate limiter. With 250 CronJobs due at once, the real one is more than 15 s late.
+	slowBuiltIn = 17*time.Second + 13*time.Millisecond
+)
+
+// expireJob is the TTL controller, which ignores spec.managedBy and waits for no CronJob. It deletes one Job or starts the timer of
+// one, and reports whether it did.
+func (r *run) expireJob() bool {
+	for _, j := range simulate.List[*batchv1.Job](r.server) {
+		finished, ttl := job.Finished(j), j.Spec.TTLSecondsAfterFinished
+		if finished == nil || ttl == nil || j.DeletionTimestamp != nil {
+			continue
+		}
+		expiry := finished.LastTransitionTime.Add(time.Duration(*ttl) * time.Second)
+		if !time.Now().Before(expiry) {
+			r.deleteAsBuiltIn(j, metav1.DeletePropagationForeground)
+			return true
+		}
+		if r.wakeAt(expiry) {
+			return true
+		}
+	}
+	return false
+}
+
+// deleteAsBuiltIn deletes a Job, which stays for as long as it has a finalizer.
+func (r *run) deleteAsBuiltIn(j *batchv1.Job, propagation metav1.DeletionPropagation) {
+	r.tracef("a built-in controller deletes %s", nameOf(j))
+	r.deleteIfExists(j, metav1.DeleteOptions{PropagationPolicy: &propagation})
+	r.lastWrite = time.Now()
+	r.builtInDeleted = true
+}
+
+// wakeAt makes the run take a step at that time, and reports whether none was planned yet.
+func (r *run) wakeAt(at time.Time) bool {
+	if slices.ContainsFunc(r.timers, func(t timer) bool { return t.at.Equal(at) }) {
+		return false
+	}
+	r.after(time.Until(at), func() {})
+	return true
+}
 
 // releaseOrphan does the part of the built-in Job controller that Drover relies on for its own Jobs under --manage=marked: it
 // removes the tracking finalizer from one pod whose Job is gone, and reports whether there was one.
 func (r *run) releaseOrphan() bool {
-	if r.scenario.config.Manage != config.ManageMarked {
-		return false
-	}
 	for _, p := range simulate.List[*corev1.Pod](r.server) {
 		if job.IsTracked(p) && !slices.ContainsFunc(simulate.List[*batchv1.Job](r.server), func(j *batchv1.Job) bool { return owns(j, p) }) {
 			r.must(r.server.Patch(p, "metadata: {finalizers: null}", ""))
@@ -39,9 +79,9 @@ func (r *run) releaseOrphan() bool {
 	return false
 }
 
-// builtInCronJobs models the CronJob controller of Kubernetes v1.37 under load, for the policies Allow and Forbid. It reads
-// a CronJob and its Jobs at the start of a sync, and writes the status at the end with that resource version. If that
-// conflicts and the new Job is already deleted, the next sync starts the same scheduled time again.
+// builtInCronJobs models the CronJob controller. It reads a CronJob and its Jobs at the start of a sync, and writes the status at
+// the end with that resource version. If that conflicts and the new Job is already deleted, the next sync starts the same scheduled
+// time again. It prunes Jobs and updates the status of a suspended CronJob too, and so of an adopted one.
 type builtInCronJobs struct {
 	run     *run
 	resume  func() (struct{}, bool) // the controller is a coroutine of the run
@@ -59,7 +99,6 @@ func newBuiltInCronJobs(r *run) *builtInCronJobs {
 			}
 		}
 	})
-	r.after(time.Until(start.Truncate(time.Minute).Add(time.Minute+100*time.Millisecond)), func() {}) // the first scheduled time
 	return b
 }
 
@@ -69,13 +108,17 @@ func (b *builtInCronJobs) act() bool {
 	if !b.waiting {
 		b.resume()
 	}
-	return len(b.run.server.Revisions()) > before
+	if len(b.run.server.Revisions()) == before {
+		return false
+	}
+	b.run.lastWrite = time.Now()
+	return true
 }
 
 // throttle waits for the rate limiter. It returns false if the run has ended.
 func (b *builtInCronJobs) throttle(request string) bool {
 	b.waiting = true
-	b.run.after(builtInLatency, func() { b.waiting = false })
+	b.run.after(cmp.Or(b.run.scenario.builtInLatency, fastBuiltIn), func() { b.waiting = false })
 	if !b.yield(struct{}{}) {
 		return false
 	}
@@ -97,9 +140,8 @@ func (b *builtInCronJobs) sync(cached *batchv1.CronJob) {
 			c.Status.LastSuccessfulTime = at
 		}
 	}
-	forbidden := c.Spec.ConcurrencyPolicy == batchv1.ForbidConcurrent && len(c.Status.Active) > 0
-	if due := b.latestScheduledTime(c); !due.IsZero() && !*c.Spec.Suspend && !forbidden {
-		b.startJob(c, due)
+	if !*c.Spec.Suspend && c.DeletionTimestamp == nil {
+		b.schedule(c, jobs)
 	}
 	if !equality.Semantic.DeepEqual(c.Status, cached.Status) && b.throttle("PUT the status of "+c.Name) {
 		if _, err := server.Update(c, "status"); err != nil {
@@ -110,30 +152,51 @@ func (b *builtInCronJobs) sync(cached *batchv1.CronJob) {
 
 func (b *builtInCronJobs) prune(jobs []*batchv1.Job, result batchv1.JobConditionType, limit int32) {
 	jobs = slices.DeleteFunc(slices.Clone(jobs), func(j *batchv1.Job) bool { return job.Finished(j) == nil || job.Finished(j).Type != result })
+	slices.SortStableFunc(jobs, func(a, b *batchv1.Job) int {
+		return cmp.Or(a.Status.StartTime, &a.CreationTimestamp).Compare(cmp.Or(b.Status.StartTime, &b.CreationTimestamp).Time)
+	})
 	for _, j := range jobs[:max(0, len(jobs)-int(limit))] {
-		if b.throttle("DELETE Job " + j.Name) {
-			b.run.deleteIfExists(j, metav1.DeleteOptions{})
+		// The real one deletes such a Job again in each sync, which changes nothing.
+		if j.DeletionTimestamp == nil && b.throttle("DELETE Job "+j.Name) {
+			b.run.deleteAsBuiltIn(j, metav1.DeletePropagationBackground)
 		}
 	}
 }
 
-// latestScheduledTime returns the latest time after lastScheduleTime that has passed, or zero.
-func (b *builtInCronJobs) latestScheduledTime(c *batchv1.CronJob) (latest time.Time) {
+// schedule starts the latest time after lastScheduleTime that has passed. It knows nothing of Drover's history.
+func (b *builtInCronJobs) schedule(c *batchv1.CronJob, jobs []*batchv1.Job) {
 	schedule, err := cron.ParseStandard("TZ=UTC " + c.Spec.Schedule)
 	b.run.must(err)
-	after := c.CreationTimestamp
-	if c.Status.LastScheduleTime != nil {
-		after = *c.Status.LastScheduleTime
+	var due time.Time
+	next := schedule.Next(cmp.Or(c.Status.LastScheduleTime, &c.CreationTimestamp).Time)
+	for !next.After(time.Now()) {
+		due, next = next, schedule.Next(next)
 	}
-	for due := schedule.Next(after.Time); !due.After(time.Now()); due = schedule.Next(due) {
-		latest = due
+	if next.Sub(start) < maxDuration {
+		b.run.wakeAt(next.Add(100 * time.Millisecond))
 	}
-	return latest
+	name := fmt.Sprintf("%s-%d", c.Name, due.Unix()/60)
+	isActive := func(name string) bool {
+		return slices.ContainsFunc(c.Status.Active, func(ref corev1.ObjectReference) bool { return ref.Name == name })
+	}
+	if due.IsZero() || isActive(name) || c.Spec.ConcurrencyPolicy == batchv1.ForbidConcurrent && len(c.Status.Active) > 0 {
+		return
+	}
+	if c.Spec.ConcurrencyPolicy == batchv1.ReplaceConcurrent {
+		for _, j := range jobs {
+			if isActive(j.Name) && b.throttle("DELETE Job "+j.Name) {
+				b.run.deleteAsBuiltIn(j, metav1.DeletePropagationBackground)
+			}
+		}
+		c.Status.Active = nil
+	}
+	b.startJob(c, name, due)
 }
 
-func (b *builtInCronJobs) startJob(c *batchv1.CronJob, due time.Time) {
+// startJob creates the Job. One that exists counts as created, even if it has finished or is being deleted.
+func (b *builtInCronJobs) startJob(c *batchv1.CronJob, name string, due time.Time) {
 	j := &batchv1.Job{ObjectMeta: *c.Spec.JobTemplate.ObjectMeta.DeepCopy(), Spec: c.Spec.JobTemplate.Spec}
-	j.Namespace, j.Name = c.Namespace, fmt.Sprintf("%s-%d", c.Name, due.Unix()/60)
+	j.Namespace, j.Name = c.Namespace, name
 	j.OwnerReferences = []metav1.OwnerReference{*metav1.NewControllerRef(c, batchv1.SchemeGroupVersion.WithKind("CronJob"))}
 	metav1.SetMetaDataAnnotation(&j.ObjectMeta, batchv1.CronJobScheduledTimestampAnnotation, due.UTC().Format(time.RFC3339))
 	if !b.throttle("POST Job " + j.Name) {

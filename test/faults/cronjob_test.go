@@ -10,7 +10,6 @@ import (
 	"github.com/drover-dev/drover/internal/core/cronjob/backfill"
 	"github.com/drover-dev/drover/internal/core/cronjob/record"
 	"github.com/drover-dev/drover/internal/core/cronjob/spec"
-	"github.com/drover-dev/drover/internal/manager/config"
 )
 
 // The Jobs of the CronJob "a" for 12:01 and 12:02.
@@ -27,18 +26,10 @@ func cronJob(minutes, annotations, spec, jobSpec string, ends ...string) string 
 }
 
 const (
-	adopted = "drover.dev/scheduled-by: drover"
 	// twoDays requests the runs of two days, one at a time.
 	twoDays = `{apiVersion: drover.dev/v1alpha1, kind: Backfill, metadata: {name: b},
 		spec: {cronJobRef: {name: a}, from: "2026-02-27T00:00:00Z", to: "2026-02-28T23:59:00Z", maxParallel: 1}}`
 )
-
-var optedIn = []string{`{apiVersion: v1, kind: Namespace, metadata: {name: default, labels: {drover.dev/managed: "true"}}}`}
-
-// marked returns the configuration that runs the named controllers next to the built-in ones.
-func marked(names ...string) config.Controllers {
-	return config.Controllers{Enabled: names, Manage: config.ManageMarked}
-}
 
 var cronJobScenarios = slices.Concat(singleCronJobScenarios, cronPipelineScenarios)
 
@@ -88,31 +79,6 @@ var singleCronJobScenarios = []*scenario{
 			r.finish(firstRun, 0)
 		},
 		want: []string{"CronJob/a: lastSchedule=12:01 succeeded", "ran " + firstRun + ": [0]"},
-	},
-	{
-		name: "adopted-cronjob", config: marked("cronjob"), builtInCronJobs: true,
-		script: applying(cronJob("1", adopted, "suspend: true,", "")),
-		want:   []string{"CronJob/a: lastSchedule=12:01 succeeded history=[12:01/S/Complete]", "ran " + firstRun + ": [0]"},
-	},
-	{
-		name: "adopted-cronjob-ttl-0", config: marked("job", "cronjob"), builtInCronJobs: true,
-		script: applying(cronJob("1", adopted, "suspend: true,", "managedBy: drover.dev/job-controller, ttlSecondsAfterFinished: 0,")),
-		want:   []string{"CronJob/a: lastSchedule=12:01 succeeded", "ran " + firstRun + ": [0]"},
-	},
-	{
-		name: "adopted-cronjob-built-in-ttl-0", config: marked("cronjob"), builtInCronJobs: true,
-		script: applying(cronJob("1", adopted, "suspend: true,", "ttlSecondsAfterFinished: 0,")),
-		want:   []string{"CronJob/a: lastSchedule=12:01 succeeded", "ran " + firstRun + ": [0]"},
-	},
-	{
-		name: "slow-built-in-ttl-5", config: marked("cronjob"), builtInCronJobs: true, setup: optedIn,
-		script: applying(cronJob("1", "", "", "ttlSecondsAfterFinished: 5,")),
-		want:   []string{"CronJob/a: lastSchedule=12:01", "CronJobHistory/a: [12:01/S/Complete]", "ran " + firstRun + ": [0]"},
-	},
-	{
-		name: "slow-built-in-history-limit-0", config: marked("cronjob"), builtInCronJobs: true, setup: optedIn,
-		script: applying(cronJob("1", "", "successfulJobsHistoryLimit: 0,", "")),
-		want:   []string{"CronJob/a: lastSchedule=12:01 succeeded", "CronJobHistory/a: [12:01/S/Complete]", "ran " + firstRun + ": [0]"},
 	},
 	{
 		name: "backfill-history-limit-0", config: controllers("job", "cronjob"),

@@ -35,7 +35,7 @@ const (
 )
 
 func scenarios() []*scenario {
-	return slices.Concat(jobScenarios, cronJobScenarios, volcanoScenarios, startScenarios, retryScenarios, limiterScenarios)
+	return slices.Concat(jobScenarios, cronJobScenarios, builtInScenarios, volcanoScenarios, startScenarios, retryScenarios, limiterScenarios)
 }
 
 func TestMain(m *testing.M) {
@@ -61,6 +61,10 @@ func TestSingleFaults(t *testing.T) {
 			if s.long && !*longFlag {
 				return
 			}
+			faults := faults
+			if s.releasable {
+				faults = slices.Concat(faults, releases)
+			}
 			for i := range injections(faults, usualWrites(t, s), 0) {
 				t.Run(i.String(), func(t *testing.T) { e.check(t, s, base, i) })
 			}
@@ -81,13 +85,31 @@ func TestFaultPairs(t *testing.T) {
 	for _, s := range all[:pairedScenarios] {
 		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()
-			base := baseline(t, s)
-			for first := range injections(basicFaults, usualWrites(t, s), 0) {
-				t.Run(first.String(), func(t *testing.T) {
-					for second := range injections(basicFaults, usualWrites(t, s, first), first.n) {
-						t.Run(second.String(), func(t *testing.T) { e.check(t, s, base, first, second) })
-					}
-				})
+			e.checkPairs(t, s, basicFaults)
+		})
+	}
+}
+
+// TestFaultsAfterARelease follows a release at each write with each fault at each later write.
+func TestFaultsAfterARelease(t *testing.T) {
+	skipUnlessLong(t)
+	e := newExplorer(t)
+	for _, s := range slices.DeleteFunc(scenarios(), func(s *scenario) bool { return !s.releasable }) {
+		t.Run(s.name, func(t *testing.T) {
+			t.Parallel()
+			e.checkPairs(t, s, releases[:1])
+		})
+	}
+}
+
+// checkPairs follows each of the first faults with each basic fault at each later write.
+func (e *explorer) checkPairs(t *testing.T, s *scenario, firstFaults []fault) {
+	t.Helper()
+	base := baseline(t, s)
+	for first := range injections(firstFaults, usualWrites(t, s), 0) {
+		t.Run(first.String(), func(t *testing.T) {
+			for second := range injections(basicFaults, usualWrites(t, s, first), first.n) {
+				t.Run(second.String(), func(t *testing.T) { e.check(t, s, base, first, second) })
 			}
 		})
 	}

@@ -52,6 +52,23 @@ var (
 	}}
 )
 
+// releases hand the adopted CronJobs back to the built-in controller while the write is in flight.
+var releases = []fault{
+	{"release", func(r *run, w *request) {
+		r.release()
+		w.response <- r.execute(w)
+	}},
+	{"release-and-crash", func(r *run, w *request) {
+		r.release()
+		r.execute(w)
+		r.failOver(w.from)
+	}},
+	{"release-unseen", func(r *run, w *request) { // Drover's cache shows an adopted CronJob for 20 s more
+		r.release()
+		r.lag(w, func(resource *simulate.Resource) bool { return resource.Kind == "CronJob" })
+	}},
+}
+
 // injection is a fault at one write.
 type injection struct {
 	fault

@@ -23,10 +23,20 @@ import (
 
 // simulate.Server checks the invariants of Jobs, CronJobs and Volcano Jobs. These depend on the scenario.
 
-// checkOneWriter checks that Drover does not write to a CronJob that the built-in controller schedules.
+// checkOneWriter checks that Drover does not write to a CronJob that the built-in controller has always scheduled. After a release,
+// a write may be in flight, and only its effect is judged.
 func (r *run) checkOneWriter(w *request) {
-	if c, ok := r.server.Target(w.Request).(*batchv1.CronJob); ok && r.builtIn != nil && !*c.Spec.Suspend {
+	if c, ok := r.server.Target(w.Request).(*batchv1.CronJob); ok && r.builtIn != nil && !*c.Spec.Suspend && !r.released[c.UID] {
 		r.violate("%v writes to a CronJob of the built-in controller", w)
+	}
+}
+
+// checkNothingIsStranded checks that no finalizer holds an object at the end.
+func (r *run) checkNothingIsStranded() {
+	for _, o := range r.server.Objects() {
+		if o.GetDeletionTimestamp() != nil || isFinishedJob(o) && len(o.GetFinalizers()) > 0 {
+			r.violate("%s keeps the finalizers %v", nameOf(o), o.GetFinalizers())
+		}
 	}
 }
 

@@ -36,7 +36,7 @@ func forEachCopy(formats ...string) (lines []string) {
 var limiterScenarios = []*scenario{
 	{
 		name: "limit-2-cronjobs", config: limited(marked("cronjob")),
-		script: applying(inTwoNamespaces(cronJob("1", adopted, "suspend: true,", ""))...),
+		script: applying(inTwoNamespaces(adoptedCronJob("1", "", ""))...),
 		want:   forEachCopy("CronJob/%s: lastSchedule=12:01 succeeded", "ran %s-29539441: [0]"),
 	},
 	{

@@ -97,6 +97,10 @@ var plantedBugs = []plantedBug{
 		"ran b-again",
 	},
 	{
+		"job-has-no-finalizer", "adopted-built-in-job-history-limit-0", "core/cronjob/spec",
+		"if s.Hold {", "if s.Hold && !BUG {", "was started twice",
+	},
+	{
 		"transport-is-not-limited", "limit-2-cronjobs", "manager",
 		"rc.Wrap(requests.Wrap)", "if !BUG { rc.Wrap(requests.Wrap) }", requestLimitSymptom,
 	},

@@ -12,6 +12,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"k8s.io/apimachinery/pkg/types"
+
 	"github.com/drover-dev/drover/internal/manager/config"
 	"github.com/drover-dev/drover/internal/testutil/simulate"
 )
@@ -36,7 +38,7 @@ type run struct {
 	injections []injection
 	server     *simulate.Server
 	node       node
-	builtIn    *builtInCronJobs // nil unless the scenario has it
+	builtIn    *builtInCronJobs // nil without --manage=marked
 
 	processes       []*process
 	leaders         int
@@ -44,7 +46,8 @@ type run struct {
 	timers          []timer // by time
 	beforeNextWrite func()
 	wake            chan struct{}
-	lastWrite       time.Time // or other event that starts the quiet period
+	released        map[types.UID]bool // CronJobs that were adopted
+	lastWrite       time.Time          // or other event that starts the quiet period
 	facts
 
 	mu      sync.Mutex // not needed by the run's own goroutine after synctest.Wait
@@ -78,6 +81,7 @@ func simulateRun(t *testing.T, s *scenario, injections ...injection) (res result
 	synctest.Test(t, func(*testing.T) {
 		time.Sleep(time.Until(start))
 		r := &run{scenario: s, injections: injections, server: simulate.NewServer(), wake: make(chan struct{}, 1), node: newNode()}
+		r.released = map[types.UID]bool{}
 		defer func() {
 			if p := recover(); p != nil && p != (aborted{}) {
 				panic(p)
@@ -89,7 +93,7 @@ func simulateRun(t *testing.T, s *scenario, injections ...injection) (res result
 			res.violations = slices.Concat(r.server.Violations(), res.violations)
 		}()
 		r.apply(s.setup...)
-		if s.builtInCronJobs {
+		if s.config.Manage == config.ManageMarked {
 			r.builtIn = newBuiltInCronJobs(r)
 		}
 		if !s.config.Runs("job") && s.config.Manage == config.ManageMarked {
@@ -98,6 +102,7 @@ func simulateRun(t *testing.T, s *scenario, injections ...injection) (res result
 		r.startLeader()
 		s.script(r)
 		r.settle()
+		r.checkNothingIsStranded()
 		if len(injections) == 0 {
 			r.checkRestartIsIdle()
 		}
@@ -183,7 +188,7 @@ func (r *run) step() bool {
 		r.timers = r.timers[1:]
 		due.do()
 	default:
-		return r.collectGarbage() || r.releaseOrphan() || r.admitPodGroup() || r.runPods() || r.builtIn != nil && r.builtIn.act()
+		return r.collectGarbage() || r.admitPodGroup() || r.runPods() || r.builtIn != nil && (r.releaseOrphan() || r.expireJob() || r.builtIn.act())
 	}
 	return true
 }

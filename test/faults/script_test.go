@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -20,10 +21,13 @@ import (
 // scenario is a short story that ends the same way whenever its steps happen: a fault can delay them by a minute.
 type scenario struct {
 	name string
-	// config selects the controllers. With --manage=marked and without "job", one that has no faults stands in for the built-in one.
+	// config selects the controllers. With --manage=marked, the built-in CronJob and TTL controllers run too, and without "job", a Job
+	// controller that has no faults stands in for the built-in one.
 	config config.Controllers
-	// builtInCronJobs runs a slow built-in CronJob controller as well.
-	builtInCronJobs bool
+	// builtInLatency is that of the built-in CronJob controller; the default is fastBuiltIn.
+	builtInLatency time.Duration
+	// releasable also hands the adopted CronJobs back at each write.
+	releasable bool
 	// long limits make test to the run without faults.
 	long bool
 	// setup lists the objects that exist before the controllers start.
@@ -93,6 +97,16 @@ func (r *run) replace(manifest string) {
 func (r *run) patch(name, patch string) {
 	r.must(r.server.Patch(r.object(name), patch, ""))
 	r.userDid("patches", r.object(name))
+}
+
+// release acts as "drover release --all --force", or a sync of the manifests from before the adoption.
+func (r *run) release() {
+	for _, c := range simulate.List[*batchv1.CronJob](r.server) {
+		if c.Annotations["drover.dev/scheduled-by"] != "" {
+			r.released[c.UID] = true
+			r.patch(nameOf(c), "{metadata: {annotations: {drover.dev/scheduled-by: null}}, spec: {suspend: false}}")
+		}
+	}
 }
 
 // delete deletes an object.

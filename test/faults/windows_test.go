@@ -43,16 +43,16 @@ var windows = []*window{
 		varies:     regexp.MustCompile(`^(ran \S+).*`),
 	},
 	{
-		// Drover cannot delay the built-in TTL controller, and a Job and its CronJob's status cannot be stored together.
-		name:       "Job deleted before its start was stored",
-		occurred:   func(r *run) bool { return r.lostStart },
-		violations: regexp.MustCompile(`was started twice`),
-		varies:     regexp.MustCompile(`^(ran \S+).*`),
-	},
-	{
+		// A Job has no finalizer if the built-in controller created it, or once its start is stored and nothing waits for its result.
 		name:     "Job deleted before its result was stored",
 		occurred: func(r *run) bool { return r.lostResult },
 		varies:   regexp.MustCompile(`^CronJobHistory/.*|(?: succeeded)? history=.*`),
+	},
+	{
+		// Not a flaw: the built-in controller keeps no history, and writes its own status.
+		name:     "release",
+		occurred: func(r *run) bool { return len(r.released) > 0 },
+		varies:   regexp.MustCompile(`^CronJobHistory/.*|^(CronJob/\S+ lastSchedule=\S+).*`),
 	},
 	{
 		// An erased history is rebuilt in memory, and stored a minute after the Job that it came from is gone.
@@ -81,7 +81,6 @@ var windows = []*window{
 // facts are the events of a run that open windows.
 type facts struct {
 	lateCreate  bool // an old leader's create succeeded after an object of that resource and owner had been deleted
-	lostStart   bool // the built-in controller deleted the Job of an adopted CronJob that has no lastScheduleTime
 	lostResult  bool // a leader started after the built-in controller had deleted a Job
 	replaced    bool // a CronJob's Job was deleted before it finished
 	lostHistory bool // a leader started after kubectl replace had erased the history annotation
@@ -119,8 +118,6 @@ func (r *run) noteWrite(w *request, response *http.Response) {
 	case http.MethodDelete:
 		r.replaced = r.replaced || ownerOf(o).Kind == "CronJob" && !isFinishedJob(o)
 		if !w.from.faulted && ownerOf(o).Kind == "CronJob" {
-			cron := simulate.List[*batchv1.CronJob](r.server)[0]
-			r.lostStart = r.lostStart || *cron.Spec.Suspend && cron.Status.LastScheduleTime == nil
 			r.builtInDeleted = true
 		}
 	}

@@ -42,6 +42,6 @@ func (c *Controllers) addVCCronJob(cfg config.Controllers, d volcanoDeps) error 
 func (c *Controllers) cronJobConfig(cfg config.Controllers) cronjob.Config {
 	return cronjob.Config{
 		Workers: cfg.CronJobWorkers, Local: time.Local, NoObjectMetrics: cfg.NoCronJobMetrics, Namespaces: cfg.Namespaces,
-		CRDsPending: installsDroverCRDs(cfg), Dependencies: &c.dependencies,
+		CRDsPending: installsDroverCRDs(cfg), Dependencies: &c.dependencies, BuiltInTTL: !cfg.Runs("job"),
 	}
 }

@@ -35,6 +35,9 @@ func (s *cronSync[C, J]) act(ctx context.Context, p cronjob.Plan) cronjob.Outcom
 		}
 	}
 	for _, start := range p.Start {
+		if s.role == spec.Shared && !start.Hold && start.Backfill == 0 {
+			s.state.holds.Unheld = start.Due // also if the request fails, because it may have been stored
+		}
 		r := s.start(ctx, start)
 		out.Start = append(out.Start, r)
 		if r.Err != nil && (r.Job == nil || r.Job.Controller != s.cron.GetUID()) {

@@ -39,6 +39,8 @@ type Config struct {
 	// Marked means that the built-in controller runs too. Drover then schedules only adopted CronJobs, and records the
 	// runs of the others in opted-in namespaces. It applies to batch/v1 only.
 	Marked bool
+	// BuiltInTTL means that the built-in Job and TTL controllers run the Jobs. It applies to batch/v1 only.
+	BuiltInTTL bool
 	// CRDsPending means that this process is about to install Drover's CRDs, so that their absence needs no warning.
 	CRDsPending bool
 	// Namespaces must match those of the caches; empty means all.
@@ -96,6 +98,7 @@ func New(cfg Config, client kubernetes.Interface, caches *informers.KubeCaches, 
 	status := statuswriter.New(client.BatchV1().RESTClient(), "cronjobs")
 	c := newController(batchCronKind(), cfg, cronClient{client, status}, events, clk, log)
 	c.deletedJobs = caches.DeletedJobs
+	c.kind.options.BuiltInTTL = cfg.BuiltInTTL
 	c.holds = jobhold.Client{Kube: client}
 	crons, jobs := caches.CronJobs(), caches.Jobs()
 	var slim informers.CacheTransformer // the Job controller sets the same transform

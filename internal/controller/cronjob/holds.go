@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/types"
@@ -41,18 +40,23 @@ func (c *Controller[C, J]) heldBy(key string) []any {
 	return jobs
 }
 
+func (c *Controller[C, J]) hasInterruptedStart(cron *spec.CronJob, m cronjob.HoldMemory) bool {
+	now := c.clock.Now()
+	return slices.ContainsFunc(c.cachedJobs(cron), func(job spec.Child) bool { return m.Interrupted(cron, &job, now) })
+}
+
 // syncHolds removes the finalizer from the CronJob's Jobs whose evidence is stored.
 func (s *cronSync[C, J]) syncHolds(ctx context.Context) error {
-	if len(s.c.heldBy(s.key)) == 0 {
-		s.state.released, s.state.recordedSince = nil, time.Time{}
+	if len(s.c.heldBy(s.key)) == 0 && (s.role != spec.Observer || !s.c.hasInterruptedStart(s.facts, s.state.holds)) {
+		s.state.released, s.state.holds = nil, cronjob.HoldMemory{Unheld: s.state.holds.Unheld}
 		return nil
 	}
 	// Without the Backfills, a Job that one of them waits for would look unneeded. Every CronJob is enqueued once they are cached.
 	if s.c.backfills.in(s.facts.Namespace) == informers.Syncing {
 		return nil
 	}
-	holds := cronjob.ReviewHolds(s.observe(s.c.clock.Now()), s.state.recordedSince)
-	s.state.recordedSince = holds.RecordedSince
+	holds := cronjob.ReviewHolds(s.observe(s.c.clock.Now()), s.state.holds)
+	s.state.holds = holds.Memory
 	s.state.wakeBackfill(holds.Wake)
 	var errs []error
 	if holds.Status != nil {

@@ -83,6 +83,23 @@ func TestStartThatAReleaseInterruptsIsRecordedByDrover(t *testing.T) {
 	}
 }
 
+func TestStartWithoutTheFinalizerIsRecordedAfterARelease(t *testing.T) {
+	for name, restart := range map[string]bool{"at once": false, "after a failover": true} {
+		t.Run(name, func(t *testing.T) {
+			w := newMarkedWorld(t, "1 * * * *", adopted, withLimits(3, 1))
+			w.startWithoutStatus()
+			if restart {
+				w.stopped(15*time.Second, func() { w.edit(released) })
+			} else {
+				w.edit(released)
+			}
+			w.pass(time.Second)
+			same(t, "recorded", true, isStored(w.cron(), reconciletest.Start.Add(time.Minute)))
+			same(t, "active", 1, len(w.cron().Status.Active))
+		})
+	}
+}
+
 func TestFinalizerDoesNotOutliveTheCronJob(t *testing.T) {
 	for name, recreate := range map[string]bool{"deleted": false, "created again": true} {
 		t.Run(name, func(t *testing.T) {

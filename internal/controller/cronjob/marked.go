@@ -26,7 +26,7 @@ import (
 const accessPollPeriod = 10 * time.Second
 
 // roleFor returns Drover's role for a CronJob, or false if Drover must leave it alone.
-func (c *Controller[C, J]) roleFor(cron *spec.CronJob, memory *cronjob.Memory) (spec.Role, bool) {
+func (c *Controller[C, J]) roleFor(cron *spec.CronJob, state *cronState[C]) (spec.Role, bool) {
 	if role := c.role(cron); role != spec.Observer || c.optedIn.Load().Has(cron.Namespace) {
 		return role, true
 	}
@@ -34,11 +34,12 @@ func (c *Controller[C, J]) roleFor(cron *spec.CronJob, memory *cronjob.Memory) (
 		return spec.Observer, true
 	}
 	key := cron.Namespace + "/" + cron.Name
-	if cronjob.HasBackfillWork(cron) || c.cfg.Dependencies.hasDependents(c.stepKey(key)) || len(c.heldBy(key)) > 0 {
+	handingOver := len(c.heldBy(key)) > 0 || c.hasInterruptedStart(cron, state.holds)
+	if handingOver || cronjob.HasBackfillWork(cron) || c.cfg.Dependencies.hasDependents(c.stepKey(key)) {
 		return spec.Observer, true
 	}
 	// The CronJobHistory of a released CronJob is written once, to record Drover's last runs and the release itself.
-	released := record.LastScheduledByDrover(cron) || memory.Record(cron, c.kind.options).Urgency == cronjob.AtOnce
+	released := record.LastScheduledByDrover(cron) || state.memory.Record(cron, c.kind.options).Urgency == cronjob.AtOnce
 	return spec.Observer, released && c.histories.in(cron.Namespace) != informers.Missing
 }
 

@@ -37,17 +37,17 @@ type cronState[C apiObject] struct {
 
 	// The remaining fields belong to the worker that syncs the key.
 
-	decided       string // resource version that the last decision covers
-	decidedRuns   string // and the stored record of runs, which a sync must read before it replaces it
-	rules         *spec.Rules
-	rulesFrom     rulesSource
-	memory        cronjob.Memory
-	wakeAt        time.Time   // of the next decision; zero if none is planned
-	writeAt       time.Time   // of a delayed write; zero if none is planned
-	deniedUntil   time.Time   // before which a denied write of the CronJobHistory is not repeated
-	released      []types.UID // Jobs that have lost their finalizer, which the cache still shows
-	recordedSince time.Time   // see cronjob.Holds
-	afterWrite    bool        // decide again once the status is written
+	decided     string // resource version that the last decision covers
+	decidedRuns string // and the stored record of runs, which a sync must read before it replaces it
+	rules       *spec.Rules
+	rulesFrom   rulesSource
+	memory      cronjob.Memory
+	wakeAt      time.Time          // of the next decision; zero if none is planned
+	writeAt     time.Time          // of a delayed write; zero if none is planned
+	deniedUntil time.Time          // before which a denied write of the CronJobHistory is not repeated
+	released    []types.UID        // Jobs that have lost their finalizer, which the cache still shows
+	holds       cronjob.HoldMemory // from the last review
+	afterWrite  bool               // decide again once the status is written
 
 	backfills       map[types.UID]*v1alpha1.Backfill // versions that are newer than the cache
 	backfillAt      time.Time                        // when a Backfill can continue or a hold ends; zero if none

@@ -120,7 +120,7 @@ func (c *Controller[C, J]) beginSync(key string) *cronSync[C, J] {
 	s.facts = c.kind.facts(s.cron)
 	s.attach()
 	var handled bool
-	if s.role, handled = c.roleFor(s.facts, &state.memory); !handled {
+	if s.role, handled = c.roleFor(s.facts, state); !handled {
 		return nil
 	}
 	return s

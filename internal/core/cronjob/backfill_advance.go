@@ -120,6 +120,6 @@ func (a *advance) giveUp(due time.Time, cause *record.Cause) {
 func (a *advance) start(due time.Time) {
 	a.plan.Start = append(a.plan.Start, spec.Start{
 		Name: a.b.JobName(a.o.CronJob.Name, due), Due: due.In(a.o.Rules.Zone), Backfill: a.b.ID,
-		Date: a.graph.RunDate(a.self, due), Hold: a.o.Rules.Role != spec.Sole,
+		Date: a.graph.RunDate(a.self, due), Hold: a.o.Rules.Role != spec.Sole || a.o.Options.BuiltInTTL && a.o.CronJob.Spec.JobsExpire,
 	})
 }

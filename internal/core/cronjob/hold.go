@@ -23,7 +23,7 @@ import (
 func (d *decision) needsHold(starts int) bool {
 	c := d.o.CronJob
 	if d.r.Role == spec.Sole {
-		return false
+		return d.o.Options.BuiltInTTL && c.Spec.JobsExpire
 	}
 	if c.Spec.JobsExpire || d.ledger.Results.Kept {
 		return true
@@ -56,19 +56,45 @@ type Holds struct {
 	Stop []Deletion
 	// Status, if set, must be written to a CronJob that was released before Drover had stored a start.
 	Status *spec.Status
-	// RecordedSince is when the status of a released CronJob was first seen with all its held starts. Pass it to the next review.
-	RecordedSince time.Time
+	// Memory is for the next review.
+	Memory HoldMemory
 	// Wake is when a hold ends without a watch event, or zero.
 	Wake time.Time
 }
 
+// HoldMemory is what a controller passes from one review to the next.
+type HoldMemory struct {
+	// Unheld is the latest time that Drover has started without the finalizer.
+	Unheld time.Time
+	// recordedSince is when the status of a released CronJob was first seen with all its held starts.
+	recordedSince time.Time
+}
+
+// Interrupted reports whether job has no finalizer, and a release has kept Drover from storing its start.
+//
+// After a restart that can only be guessed: Drover once scheduled the CronJob, and the built-in controller has had time to record a Job
+// of its own. A wrong guess makes that controller's write conflict, which is harmless only while the Job keeps its name.
+func (m HoldMemory) Interrupted(c *spec.CronJob, job *spec.Child, now time.Time) bool {
+	if job.Held || !job.ScheduledBy(c.Name) || !job.Due.After(c.Status.LastSchedule) {
+		return false
+	}
+	return job.Due.Equal(m.Unheld) || c.Annotations[spec.LedgerAnnotation] != "" && KeepsNewestJob(c) && now.Sub(job.Created) > startGrace
+}
+
+// KeepsNewestJob reports whether neither a TTL nor a history limit of 0 deletes the newest Job of c.
+func KeepsNewestJob(c *spec.CronJob) bool {
+	keepsOne := func(limit *int32) bool { return limit == nil || *limit > 0 }
+	return !c.Spec.JobsExpire && keepsOne(c.Spec.SuccessfulLimit) && keepsOne(c.Spec.FailedLimit)
+}
+
 // ReviewHolds decides on the Jobs of o that have the finalizer. It reads only stored state and ignores o.Memory, so a failed write
 // or a stale cache can delay a release, but never hasten it.
-func ReviewHolds(o Observed, recordedSince time.Time) (h Holds) {
+func ReviewHolds(o Observed, m HoldMemory) (h Holds) {
 	c := o.CronJob
+	h.Memory.Unheld = m.Unheld
 	ledger := record.Load(c)
 	neededByBackfill := backfill.Needs(c, o.Now)
-	handingOver := o.Rules.Role == spec.Observer && h.handOver(o, recordedSince)
+	handingOver := o.Rules.Role == spec.Observer && h.handOver(o, m.recordedSince)
 	for i := range o.Children {
 		job := &o.Children[i]
 		if !job.Held {
@@ -91,33 +117,31 @@ func ReviewHolds(o Observed, recordedSince time.Time) (h Holds) {
 	return h
 }
 
-// releaseMargin covers a create that the built-in controller has already sent. The API server ends a request after a minute.
-const releaseMargin = time.Minute
+// ReleaseMargin covers a create that the built-in controller has already sent. The API server ends a request after a minute.
+const ReleaseMargin = time.Minute
 
 // handOver reports whether the regular Jobs of a released CronJob must still keep their names.
 //
 // If the release came between the creation of a Job and the status write, the built-in controller tries to start that time too. In
 // Kubernetes 1.37 it then finds the Job and records it. In 1.34 it fails and retries until the next scheduled time, and for a
-// suspended CronJob it does nothing before a resume. So Drover completes its own write.
+// suspended CronJob it does nothing before a resume. So Drover completes its own write. It does so for a Job without the finalizer
+// too: Forbid would overlook that Job, and deleting it would start it again.
 func (h *Holds) handOver(o Observed, recordedSince time.Time) bool {
 	c := o.CronJob
 	held, status := false, c.Status
 	for i := range o.Children {
 		job := &o.Children[i]
-		if !job.Held || !job.ScheduledBy(c.Name) {
+		if !job.ScheduledBy(c.Name) || !job.Held && !h.Memory.Interrupted(c, job, o.Now) {
 			continue
 		}
-		held = true
-		if !job.Due.After(c.Status.LastSchedule) || isSuperseded(o, job) {
+		held = held || job.Held
+		if !job.Due.After(c.Status.LastSchedule) || isSuperseded(o, job.Due) {
 			continue
 		}
 		status.LastSchedule = spec.Later(status.LastSchedule, job.Due)
 		if !job.Finished() && !spec.Lists(status.Active, job.UID) { // or Forbid would overlook it
 			status.Active = append(slices.Clip(status.Active), reference(o, job))
 		}
-	}
-	if !held {
-		return false
 	}
 	if status.LastSchedule.After(c.Status.LastSchedule) {
 		// A conflict is harmless for a time whose name is held, so only later times count.
@@ -131,18 +155,22 @@ func (h *Holds) handOver(o Observed, recordedSince time.Time) bool {
 		}
 		return true
 	}
+	if !held {
+		return false
+	}
 	// A retry that the built-in controller sent before it saw the status must still find the name taken.
-	h.RecordedSince = cmp.Or(recordedSince, o.Now)
-	if end := h.RecordedSince.Add(releaseMargin); o.Now.Before(end) {
+	h.Memory.recordedSince = cmp.Or(recordedSince, o.Now)
+	if end := h.Memory.recordedSince.Add(ReleaseMargin); o.Now.Before(end) {
 		h.Wake = end
 		return true
 	}
 	return false
 }
 
-// isSuperseded reports whether a later time has come, after which the built-in controller never starts that of job.
-func isSuperseded(o Observed, job *spec.Child) bool {
-	return o.Rules.Schedule != nil && o.Rules.Schedule.Between(job.Due, o.Now).Count > 0
+// isSuperseded reports whether a later time has come, after which the built-in controller never starts due. That is not
+// certain for a suspended CronJob, whose schedule may be edited before it is resumed.
+func isSuperseded(o Observed, due time.Time) bool {
+	return !o.CronJob.Spec.Suspend && o.Rules.Schedule != nil && o.Rules.Schedule.Between(due, o.Now).Count > 0
 }
 
 // quietMargin is how far the next scheduled time must be for a write to a CronJob that the built-in controller schedules.

@@ -47,6 +47,8 @@ type Options struct {
 	RetryBase, RetryMax, RetryOutage time.Duration
 	// Grace is how long before Awake a scheduled time may lie and still start under CatchUpNone.
 	Grace time.Duration
+	// BuiltInTTL means that the built-in TTL controller runs although the built-in CronJob controller does not.
+	BuiltInTTL bool
 }
 
 // DefaultOptions returns the options for batch/v1 CronJobs.

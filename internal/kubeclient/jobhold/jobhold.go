@@ -6,11 +6,16 @@ package jobhold
 import (
 	"context"
 	"fmt"
+	"slices"
 
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes"
+	"k8s.io/client-go/util/retry"
 
 	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 )
@@ -42,4 +47,48 @@ func (c Client) StopJob(ctx context.Context, namespace, name string, uid types.U
 	return c.Kube.BatchV1().Jobs(namespace).Delete(ctx, name, metav1.DeleteOptions{
 		PropagationPolicy: new(metav1.DeletePropagationForeground), Preconditions: &metav1.Preconditions{UID: &uid},
 	})
+}
+
+// RecordStart makes the status of the CronJob that controls j show it, for the commands that act while Drover may be down. The built-in
+// controller of Kubernetes 1.34 does not record a Job that it has not created, and starts that time as soon as the name is free.
+func (c Client) RecordStart(ctx context.Context, j *batchv1.Job) error {
+	owner := metav1.GetControllerOfNoCopy(j)
+	if owner == nil || owner.Kind != "CronJob" || owner.APIVersion != batchv1.SchemeGroupVersion.String() {
+		return nil
+	}
+	crons := c.Kube.BatchV1().CronJobs(j.Namespace)
+	err := retry.RetryOnConflict(retry.DefaultBackoff, func() error {
+		cron, err := crons.Get(ctx, owner.Name, metav1.GetOptions{})
+		if err != nil || cron.UID != owner.UID {
+			return err
+		}
+		status := withStart(cron, j)
+		if equality.Semantic.DeepEqual(status, cron.Status) {
+			return nil
+		}
+		cron.Status = status
+		_, err = crons.UpdateStatus(ctx, cron, metav1.UpdateOptions{})
+		return err
+	})
+	if err != nil && !apierrors.IsNotFound(err) {
+		return fmt.Errorf("recording it in the status of CronJob %s: %w", owner.Name, err)
+	}
+	return nil
+}
+
+func withStart(cron *batchv1.CronJob, j *batchv1.Job) batchv1.CronJobStatus {
+	status, child := *cron.Status.DeepCopy(), spec.ChildFromBatch(j)
+	regular := child.ScheduledBy(cron.Name)
+	if regular && (status.LastScheduleTime == nil || child.Due.After(status.LastScheduleTime.Time)) {
+		status.LastScheduleTime = &metav1.Time{Time: child.Due}
+	}
+	// The built-in controller keeps the entry of an earlier Job for as long as its name exists, which under Forbid can be forever.
+	status.Active = slices.DeleteFunc(status.Active, func(ref corev1.ObjectReference) bool { return ref.Name == j.Name && ref.UID != j.UID })
+	wasListed := len(status.Active) < len(cron.Status.Active)
+	if (regular || wasListed) && !child.Finished() && !child.Deleting && !spec.Lists(status.Active, j.UID) {
+		status.Active = append(status.Active, corev1.ObjectReference{
+			APIVersion: batchv1.SchemeGroupVersion.String(), Kind: "Job", Namespace: j.Namespace, Name: j.Name, UID: j.UID,
+		})
+	}
+	return status
 }

@@ -97,6 +97,12 @@ func handBack(ctx context.Context, kube kubernetes.Interface, namespace, name st
 	if _, err := jobs.UpdateStatus(ctx, old, metav1.UpdateOptions{DryRun: []string{metav1.DryRunAll}}); err != nil {
 		return fmt.Errorf("checking that its progress can be stored: %w", err)
 	}
+	holds := jobhold.Client{Kube: kube}
+	if len(old.Finalizers) > 0 { // the replacement has none
+		if err := holds.RecordStart(ctx, old); err != nil {
+			return err
+		}
+	}
 	backup, err := saveManifest(replacement)
 	if err != nil {
 		return fmt.Errorf("saving its manifest: %w", err)
@@ -104,10 +110,17 @@ func handBack(ctx context.Context, kube kubernetes.Interface, namespace, name st
 	finishing, cancel := context.WithTimeout(context.WithoutCancel(ctx), restoreTimeout) // Ctrl-C must not lose the Job
 	defer cancel()
 	replacement.Finalizers = nil
-	if err := replaceJob(finishing, kube, old, replacement); err != nil {
+	created, err := replaceJob(finishing, kube, old, replacement)
+	if err == nil {
+		err = restoreProgress(finishing, kube, replacement)
+	}
+	if err != nil {
 		return fmt.Errorf("%w; the replacement and its progress are saved in %s", err, backup)
 	}
 	errs := []error{os.Remove(backup)}
+	if err := holds.RecordStart(finishing, created); err != nil {
+		errs = append(errs, fmt.Errorf("it was recreated, but its CronJob may not see when it ends: %w", err))
+	}
 	for i := range list.Items {
 		if p := &list.Items[i]; isTrackedBy(p, old) {
 			_, err := pods.Patch(ctx, p.Name, types.StrategicMergePatchType, []byte(removeTrackingFinalizer), metav1.PatchOptions{})
@@ -140,26 +153,33 @@ func saveManifest(j *batchv1.Job) (path string, err error) {
 }
 
 // replaceJob deletes old and creates replacement. A create drops the status, so the Job stays suspended until its progress is stored.
-func replaceJob(ctx context.Context, kube kubernetes.Interface, old, replacement *batchv1.Job) error {
+func replaceJob(ctx context.Context, kube kubernetes.Interface, old, replacement *batchv1.Job) (*batchv1.Job, error) {
 	jobs := kube.BatchV1().Jobs(old.Namespace)
 	err := jobs.Delete(ctx, old.Name, metav1.DeleteOptions{
 		Preconditions: metav1.NewRVDeletionPrecondition(old.ResourceVersion).Preconditions, PropagationPolicy: ptr.To(metav1.DeletePropagationBackground),
 	})
 	if err != nil {
-		return fmt.Errorf("deleting it: %w", err)
+		return nil, fmt.Errorf("deleting it: %w", err)
 	}
 	if len(old.Finalizers) > 0 {
 		if err := (jobhold.Client{Kube: kube}).ReleaseJob(ctx, old.Namespace, old.Name, old.UID); err != nil {
-			return fmt.Errorf("removing its finalizer: %w", err)
+			return nil, fmt.Errorf("removing its finalizer: %w", err)
 		}
 	}
 	suspended := replacement.DeepCopy()
 	suspended.Spec.Suspend = ptr.To(true)
-	if _, err := jobs.Create(ctx, suspended, metav1.CreateOptions{}); err != nil {
-		return fmt.Errorf("creating it again: %w", err)
+	created, err := jobs.Create(ctx, suspended, metav1.CreateOptions{})
+	if err != nil {
+		return nil, fmt.Errorf("creating it again: %w", err)
 	}
-	err = retry.RetryOnConflict(retry.DefaultBackoff, func() error {
-		j, err := jobs.Get(ctx, old.Name, metav1.GetOptions{})
+	return created, nil
+}
+
+// restoreProgress stores the counts of replacement in the Job that replaceJob has created, and resumes that.
+func restoreProgress(ctx context.Context, kube kubernetes.Interface, replacement *batchv1.Job) error {
+	jobs := kube.BatchV1().Jobs(replacement.Namespace)
+	err := retry.RetryOnConflict(retry.DefaultBackoff, func() error {
+		j, err := jobs.Get(ctx, replacement.Name, metav1.GetOptions{})
 		if err != nil {
 			return err
 		}
@@ -175,7 +195,7 @@ func replaceJob(ctx context.Context, kube kubernetes.Interface, old, replacement
 	if job.IsSuspended(replacement) {
 		return nil
 	}
-	if _, err := jobs.Patch(ctx, old.Name, types.MergePatchType, []byte(`{"spec":{"suspend":false}}`), metav1.PatchOptions{}); err != nil {
+	if _, err := jobs.Patch(ctx, replacement.Name, types.MergePatchType, []byte(`{"spec":{"suspend":false}}`), metav1.PatchOptions{}); err != nil {
 		return fmt.Errorf("resuming it: %w", err)
 	}
 	return nil

@@ -21,6 +21,7 @@ import (
 	"k8s.io/client-go/util/retry"
 	"k8s.io/utils/ptr"
 
+	"github.com/drover-dev/drover/internal/core/cronjob"
 	"github.com/drover-dev/drover/internal/core/cronjob/backfill"
 	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/core/job"
@@ -156,12 +157,36 @@ func reportDependents(ctx context.Context, kube kubernetes.Interface, o *Options
 		return errDependents
 	}
 	// Not before: while Drover still schedules a CronJob, the finalizer may be all that keeps a run from starting again.
-	for _, j := range held {
-		if err := (jobhold.Client{Kube: kube}).ReleaseJob(ctx, j.Namespace, j.Name, j.UID); err != nil {
+	if err := releaseJobs(ctx, jobhold.Client{Kube: kube}, held, out); err != nil {
+		return err
+	}
+	fmt.Fprintln(out, "No Job or CronJob is assigned to Drover.")
+	return nil
+}
+
+// releaseJobs removes the finalizer from the Jobs, once the built-in controller can no longer start their scheduled times.
+func releaseJobs(ctx context.Context, holds jobhold.Client, jobs []*batchv1.Job, out io.Writer) error {
+	scheduled := false
+	for _, j := range jobs {
+		if err := holds.RecordStart(ctx, j); err != nil {
+			return fmt.Errorf("releasing Job %s/%s: %w", j.Namespace, j.Name, err)
+		}
+		child, owner := spec.ChildFromBatch(j), metav1.GetControllerOfNoCopy(j)
+		scheduled = scheduled || owner != nil && child.ScheduledBy(owner.Name)
+	}
+	if scheduled {
+		fmt.Fprintf(out, "Waiting %.0f seconds for the built-in controller to see the last runs that Drover started.\n", cronjob.ReleaseMargin.Seconds())
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(cronjob.ReleaseMargin):
+		}
+	}
+	for _, j := range jobs {
+		if err := holds.ReleaseJob(ctx, j.Namespace, j.Name, j.UID); err != nil {
 			return fmt.Errorf("removing the finalizer of Job %s/%s: %w", j.Namespace, j.Name, err)
 		}
 	}
-	fmt.Fprintln(out, "No Job or CronJob is assigned to Drover.")
 	return nil
 }
 

@@ -17,6 +17,7 @@ import (
 	typedbatchv1 "k8s.io/client-go/kubernetes/typed/batch/v1"
 
 	"github.com/drover-dev/drover/internal/cli/cmdutil"
+	"github.com/drover-dev/drover/internal/core/cronjob"
 	"github.com/drover-dev/drover/internal/core/cronjob/record"
 	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/query/workload"
@@ -25,6 +26,7 @@ import (
 const (
 	defaultConfirmTimeout = 30 * time.Second
 	confirmPollPeriod     = 200 * time.Millisecond
+	quietPollPeriod       = 2 * time.Second
 	revertTimeout         = 10 * time.Second
 )
 
@@ -77,6 +79,9 @@ func (o *adoptOptions) adopt(ctx context.Context, client kubernetes.Interface, r
 		return "", fmt.Errorf("spec.suspend is owned by %q, whose next sync could undo the adoption; "+
 			"commit this change to the CronJob's manifest instead, or use --force:\n%s", owner, change)
 	}
+	if err := o.awaitQuiet(ctx, client, ref, cron); err != nil {
+		return "", err
+	}
 	crons := client.BatchV1().CronJobs(cron.Namespace)
 	if err := setAdopted(ctx, crons, cron.Name, true); err != nil {
 		return "", err
@@ -91,6 +96,23 @@ func (o *adoptOptions) adopt(ctx context.Context, client kubernetes.Interface, r
 		o.warn(ref, "no admission policy protects its pauses, so pause it only with \"drover suspend\", or apply deploy/base/pause-policy.yaml")
 	}
 	return ref.String() + " adopted", nil
+}
+
+// awaitQuiet waits, for at most the timeout, until the built-in controller is not about to start a Job that it may also delete at once.
+// The adoption would make its status write conflict. If Drover is down until the Job is gone, nothing then shows that it ran.
+func (o *adoptOptions) awaitQuiet(ctx context.Context, client kubernetes.Interface, ref workload.Ref, cron *batchv1.CronJob) error {
+	if o.timeout == 0 || cronjob.KeepsNewestJob(spec.FromBatch(cron)) {
+		return nil
+	}
+	err := wait.PollUntilContextTimeout(ctx, quietPollPeriod, o.timeout, true, func(context.Context) (bool, error) {
+		observed, _, err := workload.Observe(ctx, client, cron.Namespace, ref, o.factory.Clock.Now().In(o.factory.ControllerZone()))
+		return err == nil && !cronjob.QuietAt(observed).After(observed.Now), err
+	})
+	if wait.Interrupted(err) && ctx.Err() == nil {
+		o.warn(ref, "adopted while a run was due, which can start twice if Drover is down until its Job has been deleted")
+		return nil
+	}
+	return err
 }
 
 // confirmOrRevert keeps an adoption from silently stopping a CronJob that no Drover controller watches.

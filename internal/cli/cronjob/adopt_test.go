@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -89,4 +90,37 @@ func TestHandoverCommands(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestAdoptWaitsUntilTheBuiltInControllerHasRecordedADueRun(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cron := clitest.CronJob("c", "0 * * * *", clitest.LastScheduled(3*time.Hour))
+		cron.Spec.SuccessfulJobsHistoryLimit = new(int32(0))
+		bench := clitest.New(cron)
+		bench.Target.Kubeconfig = "a cluster"
+		bench.Clock = clocktesting.NewFakeClock(clitest.Epoch.Add(4 * time.Hour))
+		cmd := commands.NewCmdAdopt(bench.Factory)
+		cmd.SetArgs([]string{"c"})
+		cmd.SilenceErrors, cmd.SilenceUsage = true, true
+		done := make(chan error, 1)
+		go func() { done <- cmd.ExecuteContext(t.Context()) }()
+		defer func() { <-done }()
+
+		crons := bench.Client.BatchV1().CronJobs(clitest.Namespace)
+		isAdoptedLater := func() bool {
+			time.Sleep(5500 * time.Millisecond)
+			c, err := crons.Get(t.Context(), "c", metav1.GetOptions{})
+			return err == nil && spec.IsAdopted(c)
+		}
+		if isAdoptedLater() {
+			t.Fatal("it was adopted while a run was due")
+		}
+		clitest.LastScheduled(4 * time.Hour)(cron)
+		if _, err := crons.UpdateStatus(t.Context(), cron, metav1.UpdateOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		if !isAdoptedLater() {
+			t.Error("it was not adopted after the run had been recorded")
+		}
+	})
 }

@@ -74,6 +74,23 @@ var builtInScenarios = []*scenario{
 		want:   []string{"CronJob/a: lastSchedule=12:02", "ran " + firstRun + ": [0]", "ran " + secondRun + ": [0]", "no Job/"},
 	},
 	{
+		name: "adopted-forbid-without-finalizer", config: marked("cronjob"), releasable: true,
+		script: func(r *run) {
+			r.apply(adoptedCronJob("1,2", "concurrencyPolicy: Forbid, startingDeadlineSeconds: 50,", "", hang))
+			r.sleepUntil("12:03:00")
+			r.finish(firstRun, 0)
+		},
+		want: []string{"CronJob/a: lastSchedule=12:01", "ran " + firstRun + ": [0]", "no ran " + secondRun},
+	},
+	{
+		name: "adopted-history-limit-0-v1.37", config: marked("cronjob"), releasable: true, builtInAdoptsJobs: true, long: true,
+		script: applying(adoptedCronJob("1", noHistory, "")), want: ranOnceAndIsGone,
+	},
+	{
+		name: "sole-next-to-built-in-ttl-0", config: controllers("cronjob"),
+		script: applying(cronJob("1", "", "", zeroTTL)), want: ranOnceAndIsGone,
+	},
+	{
 		name: "adopted-replace", config: marked("cronjob"), releasable: true, long: true,
 		script: func(r *run) {
 			r.apply(adoptedCronJob("1,2", noHistory+" concurrencyPolicy: Replace,", "", hang))

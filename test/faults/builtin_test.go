@@ -20,7 +20,7 @@ import (
 	"github.com/drover-dev/drover/internal/testutil/simulate"
 )
 
-// This file models what the built-in controllers of Kubernetes v1.37 do next to Drover, under --manage=marked.
+// This file models what the built-in controllers of Kubernetes v1.34 and v1.37 do next to Drover, under --manage=marked.
 
 // How long each write of the built-in CronJob controller takes.
 const (
@@ -88,6 +88,8 @@ type builtInCronJobs struct {
 	stop    func()
 	yield   func(struct{}) bool
 	waiting bool // for the rate limiter
+	backoff time.Duration
+	retryAt time.Time
 }
 
 func newBuiltInCronJobs(r *run) *builtInCronJobs {
@@ -125,6 +127,16 @@ func (b *builtInCronJobs) throttle(request string) bool {
 	b.run.tracef("built-in %s", request)
 	b.run.after(time.Millisecond, func() {}) // to sync again, also after a failure
 	return true
+}
+
+// backOff delays the next create. The real one retries until the next scheduled time; this one ends the run if it must do so for long.
+func (b *builtInCronJobs) backOff() {
+	b.backoff = max(4*b.backoff, 5*time.Millisecond)
+	b.retryAt = time.Now().Add(b.backoff)
+	if b.backoff > 2*time.Minute {
+		b.run.abort("the built-in controller keeps trying to start a time whose Job exists")
+	}
+	b.run.wakeAt(b.retryAt)
 }
 
 func (b *builtInCronJobs) sync(cached *batchv1.CronJob) {
@@ -175,6 +187,9 @@ func (b *builtInCronJobs) schedule(c *batchv1.CronJob, jobs []*batchv1.Job) {
 	if next.Sub(start) < maxDuration {
 		b.run.wakeAt(next.Add(100 * time.Millisecond))
 	}
+	if deadline := c.Spec.StartingDeadlineSeconds; deadline != nil && time.Since(due) > time.Duration(*deadline)*time.Second {
+		return
+	}
 	name := fmt.Sprintf("%s-%d", c.Name, due.Unix()/60)
 	isActive := func(name string) bool {
 		return slices.ContainsFunc(c.Status.Active, func(ref corev1.ObjectReference) bool { return ref.Name == name })
@@ -193,17 +208,21 @@ func (b *builtInCronJobs) schedule(c *batchv1.CronJob, jobs []*batchv1.Job) {
 	b.startJob(c, name, due)
 }
 
-// startJob creates the Job. One that exists counts as created, even if it has finished or is being deleted.
+// startJob creates the Job. If that exists, v1.34 fails and tries again after a backoff. For v1.37 it counts as created, even if it
+// has finished or is being deleted.
 func (b *builtInCronJobs) startJob(c *batchv1.CronJob, name string, due time.Time) {
 	j := &batchv1.Job{ObjectMeta: *c.Spec.JobTemplate.ObjectMeta.DeepCopy(), Spec: c.Spec.JobTemplate.Spec}
 	j.Namespace, j.Name = c.Namespace, name
 	j.OwnerReferences = []metav1.OwnerReference{*metav1.NewControllerRef(c, batchv1.SchemeGroupVersion.WithKind("CronJob"))}
 	metav1.SetMetaDataAnnotation(&j.ObjectMeta, batchv1.CronJobScheduledTimestampAnnotation, due.UTC().Format(time.RFC3339))
-	if !b.throttle("POST Job " + j.Name) {
+	if time.Now().Before(b.retryAt) || !b.throttle("POST Job "+j.Name) {
 		return
 	}
 	if _, err := b.run.server.Create(j); !apierrors.IsAlreadyExists(err) {
 		b.run.must(err)
+	} else if !b.run.scenario.builtInAdoptsJobs {
+		b.backOff()
+		return
 	}
 	j, _ = simulate.Get(b.run.server, j)
 	ref := corev1.ObjectReference{APIVersion: "batch/v1", Kind: "Job", Namespace: j.Namespace, Name: j.Name, UID: j.UID}

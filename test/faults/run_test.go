@@ -96,7 +96,7 @@ func simulateRun(t *testing.T, s *scenario, injections ...injection) (res result
 		if s.config.Manage == config.ManageMarked {
 			r.builtIn = newBuiltInCronJobs(r)
 		}
-		if !s.config.Runs("job") && s.config.Manage == config.ManageMarked {
+		if !s.config.Runs("job") && s.config.Runs("cronjob") {
 			r.start("built-in", config.Controllers{Enabled: []string{"job"}}, false)
 		}
 		r.startLeader()

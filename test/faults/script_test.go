@@ -21,11 +21,13 @@ import (
 // scenario is a short story that ends the same way whenever its steps happen: a fault can delay them by a minute.
 type scenario struct {
 	name string
-	// config selects the controllers. With --manage=marked, the built-in CronJob and TTL controllers run too, and without "job", a Job
-	// controller that has no faults stands in for the built-in one.
+	// config selects the controllers. With --manage=marked, the built-in CronJob and TTL controllers run too. With "cronjob" and
+	// without "job", a Job controller that has no faults stands in for the built-in Job and TTL controllers.
 	config config.Controllers
 	// builtInLatency is that of the built-in CronJob controller; the default is fastBuiltIn.
 	builtInLatency time.Duration
+	// builtInAdoptsJobs selects the CronJob controller of Kubernetes v1.37, which records a Job whose name it finds taken.
+	builtInAdoptsJobs bool
 	// releasable also hands the adopted CronJobs back at each write.
 	releasable bool
 	// long limits make test to the run without faults.

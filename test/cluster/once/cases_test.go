@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -146,6 +147,44 @@ func (s scenario) wantOnce(n int) {
 	}
 }
 
+// startWithoutStatus makes hourly CronJobs due while Drover's writes to the resources fail, which must include cronjobs/status. It
+// returns once their Jobs exist.
+func (s scenario) startWithoutStatus(resources string, names ...string) (due time.Time, restore func()) {
+	s.t.Helper()
+	restore = sync.OnceFunc(failWrites(s.Cluster, resources))
+	s.t.Cleanup(restore)
+	asDrover := rest.CopyConfig(s.Config)
+	asDrover.Impersonate.UserName = "system:serviceaccount:" + realcluster.Namespace + ":" + droverAccount
+	crons := kubernetes.NewForConfigOrDie(asDrover).BatchV1().CronJobs(s.namespace)
+	s.Eventually(func() error {
+		_, err := crons.UpdateStatus(s.t.Context(), newCronJob(s.Cluster, names[0], hourly, 0), metav1.UpdateOptions{DryRun: []string{metav1.DryRunAll}})
+		if !apierrors.IsInternalError(err) {
+			return fmt.Errorf("the webhook is not in effect: %w", err)
+		}
+		return nil
+	})
+	due = time.Now().Truncate(time.Second)
+	s.makeDue(due, names...)
+	s.awaitWrites("create", names)
+	return due, restore
+}
+
+// awaitDeletion waits until a Job of each CronJob has been deleted. It may still exist.
+func (s scenario) awaitDeletion(names ...string) { s.awaitWrites("delete", names) }
+
+func (s scenario) awaitWrites(verb string, cronJobs []string) {
+	s.t.Helper()
+	s.Eventually(func() error {
+		writes := filter(readWrites(s.t, s.Cluster, s.namespace), func(w write) bool { return w.Verb == verb && w.ObjectRef.Resource == "jobs" })
+		for _, name := range cronJobs {
+			if !slices.ContainsFunc(writes, func(w write) bool { return strings.HasPrefix(w.ObjectRef.Name, name) }) {
+				return fmt.Errorf("there was no request to %s a Job of %s", verb, name)
+			}
+		}
+		return nil
+	})
+}
+
 // rarely returns a CronJob that only a backfill starts during the test. It is due once a year.
 func (s scenario) rarely(name string, seconds int) *batchv1.CronJob {
 	inHalfAYear := (time.Now().Month()+5)%12 + 1
@@ -162,6 +201,7 @@ func TestNextToTheBuiltInControllers(t *testing.T) {
 		{"a kill after failed status writes repeats no pruned run", killAfterFailedStatusWrites},
 		{"a failover in a backfill reports every success", failoverInABackfill},
 		{"a release just after the start repeats no run", releaseJustAfterTheStart},
+		{"a release records a start that has no finalizer", releaseAnUnheldStart},
 		{"a release and a sync keep a pause", releaseAndSync},
 		{"a deposed leader exits although its Lease was deleted", deleteTheLease},
 	} {
@@ -191,30 +231,8 @@ func killAfterFailedStatusWrites(s scenario) {
 	s.create(expired)
 
 	_, leader := s.Leader()
-	restore := failWrites(s.Cluster, "cronjobs/status")
-	asDrover := rest.CopyConfig(s.Config)
-	asDrover.Impersonate.UserName = "system:serviceaccount:" + realcluster.Namespace + ":" + droverAccount
-	crons := kubernetes.NewForConfigOrDie(asDrover).BatchV1().CronJobs(s.namespace)
-	s.Eventually(func() error {
-		_, err := crons.UpdateStatus(s.t.Context(), pruned, metav1.UpdateOptions{DryRun: []string{metav1.DryRunAll}})
-		if !apierrors.IsInternalError(err) {
-			return fmt.Errorf("the webhook is not in effect: %w", err)
-		}
-		return nil
-	})
-	due := time.Now().Truncate(time.Second)
-	s.makeDue(due, "pruned", "expired")
-	s.Eventually(func() error {
-		deletions := filter(readWrites(s.t, s.Cluster, s.namespace), func(w write) bool {
-			return w.Verb == "delete" && w.ObjectRef.Resource == "jobs"
-		})
-		for _, name := range []string{"pruned", "expired"} {
-			if !slices.ContainsFunc(deletions, func(w write) bool { return strings.HasPrefix(w.ObjectRef.Name, name) }) {
-				return fmt.Errorf("the built-in controllers have not deleted the Job of %s", name)
-			}
-		}
-		return nil
-	})
+	due, restore := s.startWithoutStatus("cronjobs/status", "pruned", "expired")
+	s.awaitDeletion("pruned", "expired")
 	check(s.t, leader.Kill())
 	restore()
 	s.awaitRecorded(due)
@@ -247,6 +265,19 @@ func releaseJustAfterTheStart(s scenario) {
 	s.wantOnce(50)
 }
 
+// Otherwise Forbid would overlook the Job, and deleting it would start it again.
+func releaseAnUnheldStart(s scenario) {
+	s.create(adopt(newCronJob(s.Cluster, "kept", hourly, 3600)))
+	due, restore := s.startWithoutStatus("cronjobs/status", "kept")
+	s.awaitAttempts(1)
+	s.drover(*release, "release", "kept")
+	restore()
+	s.Await("^kept-", "get", "cronjob", "kept", "-n", s.namespace, "-o", "jsonpath={.status.active[*].name}")
+	s.Kubectl("delete", "jobs", "--all", "-n", s.namespace)
+	s.awaitRecorded(due)
+	s.wantOnce(1)
+}
+
 // syncFromGit applies a manifest as a deployment tool does.
 func syncFromGit(c *realcluster.Cluster, namespace string, cron *batchv1.CronJob) error {
 	manifest, err := json.Marshal(cron)
@@ -258,17 +289,17 @@ func syncFromGit(c *realcluster.Cluster, namespace string, cron *batchv1.CronJob
 }
 
 func releaseAndSync(s scenario) {
-	sync := func(name string) error {
+	apply := func(name string) error {
 		return syncFromGit(s.Cluster, s.namespace, adopt(newCronJob(s.Cluster, name, hourly, 0)))
 	}
-	check(s.t, sync("billing"))
+	check(s.t, apply("billing"))
 	s.drover(*release, "suspend", "cronjob/billing")
 	s.drover(*release, "release", "--all")
-	if err := sync("billing"); err != nil {
+	if err := apply("billing"); err != nil {
 		s.t.Logf("the sync was rejected, which also keeps the pause: %v", err)
 	}
 	// A CronJob that becomes due later shows that the controllers have had their turn.
-	check(s.t, sync("witness"))
+	check(s.t, apply("witness"))
 	s.makeDue(time.Now(), "billing", "witness")
 	s.Await("^1$", "get", "jobs", "-n", s.namespace, "-o", "jsonpath={.items[-1:].status.succeeded}")
 	if attempts := s.awaitAttempts(1); attempts[0].cronJob != "witness" {
@@ -299,6 +330,24 @@ func deleteTheLease(s scenario) {
 		return nil
 	})
 	s.Await("lost the lease", "logs", first, "-n", realcluster.Namespace, "--previous")
+}
+
+func TestOnlyTheCronJobControllerIsReplaced(t *testing.T) {
+	c := realcluster.Start(t, realcluster.Options{
+		Release: *release, Audit: true, KubeletConfig: quickRestarts, Helm: []string{"--set=manage=all", "--set=controllers={cronjob}"},
+		Env: []string{"KUBE_CONTROLLER_MANAGER_FLAGS=--controllers=-cronjob-controller,*"},
+	})
+	s := newScenario(t, c, "ttl")
+	cron := newCronJob(c, "expired", hourly, 0)
+	cron.Spec.JobTemplate.Spec.TTLSecondsAfterFinished = ptr.To[int32](0)
+	s.create(cron)
+	_, leader := s.Leader()
+	due, restore := s.startWithoutStatus("cronjobs/status", "expired")
+	s.awaitDeletion("expired")
+	check(t, leader.Kill())
+	restore()
+	s.awaitRecorded(due)
+	s.wantOnce(1)
 }
 
 func TestBackfillOfAnOlderClient(t *testing.T) {

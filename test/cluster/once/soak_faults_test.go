@@ -118,7 +118,7 @@ func (in injector) restartAPIServer() {
 func (in injector) upgrade() {
 	in.soak.note("", "upgrade the release")
 	in.Run("install", *release, fmt.Sprint("--set-string=podAnnotations.upgraded=", time.Now().Unix()))
-	in.soak.awaitRollout(in.Cluster)
+	awaitRollout(in.t, in.Cluster)
 	in.soak.note("", "the upgrade is complete")
 }
 
@@ -136,7 +136,7 @@ func (in injector) rollBack() {
 	in.saveLogs()
 	s.note("", "roll back to %s", *previous)
 	in.Run("helm", "rollback", "drover", "1")
-	s.awaitRollout(in.Cluster)
+	awaitRollout(in.t, in.Cluster)
 	s.note("", "the rollback is complete")
 	sleepUntil(in.t, nextSecond(15))
 	in.saveLogs()
@@ -157,10 +157,11 @@ func (in injector) saveLogs() {
 }
 
 // awaitRollout waits until the replicas of the earlier revision are gone.
-func (s *soak) awaitRollout(c *realcluster.Cluster) {
+func awaitRollout(t *testing.T, c *realcluster.Cluster) {
+	t.Helper()
 	c.Kubectl("rollout", "status", "deployment", "-n", realcluster.Namespace, "--timeout=5m")
 	c.Eventually(func() error {
-		pods, err := c.Client.CoreV1().Pods(realcluster.Namespace).List(s.t.Context(), metav1.ListOptions{})
+		pods, err := c.Client.CoreV1().Pods(realcluster.Namespace).List(t.Context(), metav1.ListOptions{})
 		if err == nil && slices.ContainsFunc(pods.Items, func(p corev1.Pod) bool { return p.DeletionTimestamp != nil }) {
 			err = fmt.Errorf("a replica in %s is still terminating", realcluster.Namespace)
 		}

@@ -20,7 +20,7 @@ type verdict struct {
 	soak      *soak
 	attempts  []attempt
 	upstreams []attempt // the attempts of its upstream
-	creates   []write   // of all Jobs
+	creates   []write   // of all Jobs, including those that timed out
 	rows      []row
 	backfills []backfill
 	problems  []string
@@ -55,10 +55,18 @@ func (v *verdict) judge() {
 
 // create returns the request that created an attempt's Job. It is empty if the API server was killed before it had logged that.
 func (v *verdict) create(a attempt) write {
-	for _, w := range slices.Backward(v.creates) {
-		if w.ObjectRef.Name == a.job && w.At.Before(a.start) {
-			return w
+	var after time.Time // the start of an earlier Job with that name
+	for _, b := range v.attempts {
+		if b.job == a.job && b.jobUID != a.jobUID && b.start.Before(a.start) {
+			after = b.start
 		}
+	}
+	creates := filter(v.creates, func(w write) bool { return w.ObjectRef.Name == a.job && w.At.After(after) && w.At.Before(a.start) })
+	if stored := filter(creates, write.createdJob); len(stored) > 0 {
+		return stored[len(stored)-1]
+	}
+	if len(creates) > 0 { // the create of a killed client is logged as a timeout, although it may be stored
+		return creates[0]
 	}
 	return write{At: a.start}
 }
@@ -69,7 +77,7 @@ func (v *verdict) checkRepeats(due time.Time, attempts []attempt) {
 	// own start if it could not store that. Neither is up to Drover, but repeating a start of Drover's is.
 	var counted []attempt
 	for i, a := range attempts {
-		byDrover := func(b attempt) bool { return b.scheduled() && v.create(b).by() == droverAccount }
+		byDrover := func(b attempt) bool { return b.scheduled() && v.create(b).by() != builtInAccount } // in doubt
 		if i == 0 || v.create(a).by() != builtInAccount || slices.ContainsFunc(attempts, byDrover) {
 			counted = append(counted, a)
 		}

@@ -74,7 +74,7 @@ func (s *soak) verify() {
 		verdicts = s.judge(crons)
 	}
 	if unfinished = s.unfinishedJobs(); len(unfinished) > 0 {
-		s.t.Errorf("these Jobs do not finish or cannot be deleted: %v", unfinished)
+		s.t.Errorf("these Jobs do not finish, or keep a finalizer: %v", unfinished)
 	}
 	writes := readWrites(s.t, s.Cluster, s.namespace)
 	for _, v := range verdicts {
@@ -94,7 +94,7 @@ func (s *soak) unfinishedJobs() (names []string) {
 		finished := slices.ContainsFunc(j.Status.Conditions, func(c batchv1.JobCondition) bool {
 			return c.Type == batchv1.JobComplete || c.Type == batchv1.JobFailed
 		})
-		if !finished || j.DeletionTimestamp != nil {
+		if !finished || j.DeletionTimestamp != nil || len(j.Finalizers) > 0 {
 			names = append(names, j.Name)
 		}
 	}
@@ -104,7 +104,7 @@ func (s *soak) unfinishedJobs() (names []string) {
 // judge returns the verdicts that have problems.
 func (s *soak) judge(crons []*cron) (verdicts []*verdict) {
 	attempts := readAttempts(s.t, s.Cluster, s.namespace)
-	creates := filter(readWrites(s.t, s.Cluster, s.namespace), write.createdJob)
+	creates := filter(readWrites(s.t, s.Cluster, s.namespace), func(w write) bool { return w.createdJob() || w.mayHaveCreatedJob() })
 	var backfills struct{ Items []backfill }
 	check(s.t, json.Unmarshal([]byte(s.Kubectl("get", "backfills", "-n", s.namespace, "-o", "json")), &backfills))
 	for _, c := range crons {

@@ -140,7 +140,7 @@ func runSoak(t *testing.T, seed uint64) {
 	t.Logf("the cluster's directory is %s", c.Dir)
 	s.Run("install", *release)
 	s.Kubectl("label", "namespace", s.namespace, "drover.dev/managed=true")
-	s.awaitRollout(c)
+	awaitRollout(t, c)
 	s.begin = time.Now()
 	s.end = s.begin.Add(*duration)
 	s.createCronJobs(rand.New(rand.NewPCG(seed, 0)))

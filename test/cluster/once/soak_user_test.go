@@ -142,7 +142,12 @@ func (u user) resume(c *cron) error {
 }
 
 func (u user) adopt(c *cron) error {
-	if err := u.drover(c, "adopt", c.name, "--force", "--timeout=0"); err != nil {
+	// Without a timeout, the command races with the built-in controller. That is safe only if the Job stays.
+	timeout, spec := "--timeout=0", c.manifest.Spec
+	if spec.JobTemplate.Spec.TTLSecondsAfterFinished != nil || *spec.SuccessfulJobsHistoryLimit == 0 || *spec.FailedJobsHistoryLimit == 0 {
+		timeout = "--timeout=2m"
+	}
+	if err := u.drover(c, "adopt", c.name, "--force", timeout); err != nil {
 		return err
 	}
 	c.builtIn.stop(time.Now())

@@ -83,12 +83,18 @@ func (v *verdict) checkRepeats(due time.Time, attempts []attempt) {
 		}
 	}
 	slices.SortStableFunc(counted, func(a, b attempt) int { return v.create(a).At.Compare(v.create(b).At) })
+	filledIn := 0 // the repeats so far that --with-upstream has asked for
 	for i, a := range counted[1:] {
-		requests := filter(v.requests[due], func(r request) bool { return r.at.Before(a.start) })
+		earlier := func(r request) bool { return r.at.Before(a.start) }
 		before := counted[i]
+		// Each Backfill has its own names, so a name that comes again is a duplicate whatever was requested.
+		sameName := slices.ContainsFunc(counted[:i+1], func(b attempt) bool { return b.job == a.job })
+		if a.backfilled() && !sameName && !before.succeeded && len(filter(v.fillIns[due], earlier)) > filledIn {
+			filledIn++
+		}
 		switch {
 		case a.scheduled() && v.create(a).by() == builtInAccount && !before.scheduled():
-		case a.scheduled() || len(requests) <= i:
+		case a.scheduled() || len(filter(v.requests[due], earlier))+filledIn <= i:
 			v.errorf("ran twice: %v, although %v", a, before)
 		case a.start.Before(before.end) && before.start.Before(a.end):
 			v.errorf("ran side by side: %v, while %v", a, before)

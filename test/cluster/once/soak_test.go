@@ -85,6 +85,7 @@ type cron struct {
 	absent         periods // while it was deleted
 	pauseAnnotated bool    // it was paused or adopted through drover.dev/suspend, and not only spec.suspend
 	requests       map[time.Time][]request
+	fillIns        map[time.Time][]request // "backfill --with-upstream" of a later step, which asks only for a run that has not succeeded
 	erased         []row // its history before each replace
 	erasedAt       time.Time
 }
@@ -206,7 +207,10 @@ func (s *soak) newCron(rng *rand.Rand, name string, minutes int) *cron {
 	job.TTLSecondsAfterFinished = pick(rng, nil, nil, nil, ptr.To[int32](0), ptr.To[int32](5), ptr.To[int32](90))
 	job.ManagedBy = ptr.To(pick(rng, jobManager, batchv1.JobControllerName))
 	setEnv(manifest, "FAIL", pick(rng, "", "012", "01234"))
-	c := &cron{name: name, manifest: manifest, schedules: []schedule{{minutes: minutes}}, requests: map[time.Time][]request{}}
+	c := &cron{
+		name: name, manifest: manifest, schedules: []schedule{{minutes: minutes}},
+		requests: map[time.Time][]request{}, fillIns: map[time.Time][]request{},
+	}
 	s.crons = append(s.crons, c)
 	return c
 }

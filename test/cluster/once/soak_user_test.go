@@ -247,12 +247,18 @@ func (u user) backfill(c *cron, rerun bool) error {
 		args = append(args, "--with-upstream")
 	}
 	begin := time.Now()
-	if err := u.drover(c, args...); err != nil || !rerun {
+	if err := u.drover(c, args...); err != nil {
 		return err
 	}
 	// The controller may expand the range after an edit of the schedule, so it covers every minute.
 	for due := from; !due.After(to); due = due.Add(time.Minute) {
-		c.requests[due] = append(c.requests[due], request{begin, "backfill --rerun"})
+		if rerun {
+			c.requests[due] = append(c.requests[due], request{begin, "backfill --rerun"})
+			continue
+		}
+		for step := c.upstream; step != nil; step = step.upstream {
+			step.fillIns[due] = append(step.fillIns[due], request{begin, "backfill --with-upstream"})
+		}
 	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 	batchv1 "k8s.io/api/batch/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	clienttesting "k8s.io/client-go/testing"
@@ -123,4 +124,40 @@ func TestAdoptWaitsUntilTheBuiltInControllerHasRecordedADueRun(t *testing.T) {
 			t.Error("it was not adopted after the run had been recorded")
 		}
 	})
+}
+
+func TestReleaseStoresAStartThatDroverHasNot(t *testing.T) {
+	for name, tc := range map[string]struct {
+		denial   error
+		output   string
+		adopted  bool
+		recorded time.Duration
+		active   int
+	}{
+		"stored":                 {nil, "c released", false, 4 * time.Hour, 1},
+		"without the permission": {apierrors.NewForbidden(batchv1.Resource("cronjobs/status"), "c", nil), "can start again", false, 3 * time.Hour, 0},
+		"the write fails":        {apierrors.NewServiceUnavailable("later"), "is not stored", true, 3 * time.Hour, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			cron := clitest.CronJob("c", "0 * * * *", clitest.LastScheduled(3*time.Hour), clitest.Annotated(spec.AnnotationScheduledBy, "drover"))
+			cron.Spec.Suspend = new(true)
+			due := clitest.Epoch.Add(4 * time.Hour)
+			bench := clitest.New(cron, spec.JobFor(cron, spec.Start{Name: spec.JobName("c", due), Due: due}))
+			bench.Target.Kubeconfig = "a cluster"
+			bench.Clock = clocktesting.NewFakeClock(due.Add(time.Minute))
+			bench.Client.PrependReactor("update", "cronjobs", func(clienttesting.Action) (bool, runtime.Object, error) {
+				return tc.denial != nil, nil, tc.denial
+			})
+			if got := bench.Transcript(clitest.Execute(t.Context(), commands.NewCmdRelease(bench.Factory), "c")); !strings.Contains(got, tc.output) {
+				t.Errorf("output lacks %q:\n%s", tc.output, got)
+			}
+			c, err := bench.Client.BatchV1().CronJobs(clitest.Namespace).Get(t.Context(), "c", metav1.GetOptions{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if spec.IsAdopted(c) != tc.adopted || c.Status.LastScheduleTime.Sub(clitest.Epoch) != tc.recorded || len(c.Status.Active) != tc.active {
+				t.Errorf("adopted is %t and the status is %+v, want %+v", spec.IsAdopted(c), c.Status, tc)
+			}
+		})
+	}
 }

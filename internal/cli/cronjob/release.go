@@ -9,12 +9,14 @@ import (
 
 	"github.com/spf13/cobra"
 	batchv1 "k8s.io/api/batch/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes"
 
 	"github.com/drover-dev/drover/internal/cli/cmdutil"
 	"github.com/drover-dev/drover/internal/core/cronjob"
 	"github.com/drover-dev/drover/internal/core/cronjob/spec"
+	"github.com/drover-dev/drover/internal/kubeclient/jobhold"
 	"github.com/drover-dev/drover/internal/query/workload"
 )
 
@@ -59,6 +61,11 @@ func (o *handoverOptions) release(ctx context.Context, client kubernetes.Interfa
 	if !metav1.HasAnnotation(cron.ObjectMeta, spec.AnnotationScheduledBy) {
 		return ref.String() + " not adopted", nil
 	}
+	if adopted {
+		if err := o.recordStarts(ctx, client, ref, cron); err != nil {
+			return "", err
+		}
+	}
 	if err := setAdopted(ctx, client.BatchV1().CronJobs(cron.Namespace), cron.Name, false); err != nil {
 		return "", err
 	}
@@ -73,4 +80,15 @@ func (o *handoverOptions) release(ctx context.Context, client kubernetes.Interfa
 		o.warn(ref, "the next sync by %q may undo this; change the manifest too", owner)
 	}
 	return ref.String() + " released", nil
+}
+
+// recordStarts stores the starts that Drover has not, because it may be down. The built-in controller would overlook such a Job under
+// Forbid, and start it again once it is deleted. This precedes the release, so that it cannot interrupt a write of that controller.
+func (o *handoverOptions) recordStarts(ctx context.Context, client kubernetes.Interface, ref workload.Ref, cron *batchv1.CronJob) error {
+	err := jobhold.Client{Kube: client}.RecordStarts(ctx, cron)
+	if apierrors.IsForbidden(err) { // the role "edit" cannot write a status, and a running Drover does this too
+		o.warn(ref, "%v; if Drover is down, its last run can start again", err)
+		return nil
+	}
+	return err
 }

@@ -76,6 +76,25 @@ func (c Client) RecordStart(ctx context.Context, j *batchv1.Job) error {
 	return nil
 }
 
+// RecordStarts calls RecordStart for each regular Job of cron whose scheduled time the status of cron lacks.
+func (c Client) RecordStarts(ctx context.Context, cron *batchv1.CronJob) error {
+	jobs, err := c.Kube.BatchV1().Jobs(cron.Namespace).List(ctx, metav1.ListOptions{})
+	if err != nil {
+		return fmt.Errorf("listing its Jobs: %w", err)
+	}
+	recorded := spec.FromBatch(cron).Status.LastSchedule
+	for i := range jobs.Items {
+		j := &jobs.Items[i]
+		if child := spec.ChildFromBatch(j); child.Controller != cron.UID || !child.ScheduledBy(cron.Name) || !child.Due.After(recorded) {
+			continue
+		}
+		if err := c.RecordStart(ctx, j); err != nil {
+			return fmt.Errorf("the start of Job %s is not stored: %w", j.Name, err)
+		}
+	}
+	return nil
+}
+
 func withStart(cron *batchv1.CronJob, j *batchv1.Job) batchv1.CronJobStatus {
 	status, child := *cron.Status.DeepCopy(), spec.ChildFromBatch(j)
 	regular := child.ScheduledBy(cron.Name)

@@ -165,6 +165,7 @@ func handBackJobs(s scenario) {
 	s.Kubectl("delete", "quota", "no-pods", "-n", s.namespace)
 
 	s.drover(*release, "release", "--all")
+	s.Await("^unstored-", "get", "cronjob", "unstored", "-n", s.namespace, "-o", "jsonpath={.status.active[*].name}")
 	jobs := s.Kubectl("get", "jobs", "-n", s.namespace, "-o", `jsonpath={range .items[*]}{.metadata.namespace}/{.metadata.name} {end}`)
 	s.controllerCommand(slices.Insert(strings.Fields(jobs), 0, "hand-back")...)
 	s.awaitAttempts(2)

@@ -159,7 +159,8 @@ func (s *selection) awaitChange(ctx context.Context, allowed, denied []string) (
 		var lost []string
 		for _, namespace := range allowed {
 			if may, err := s.permissions.MayWork(ctx, namespace); err == nil && !may {
-				s.log.Warn("Lost permissions in a selected namespace; continuing in the others", "namespace", namespace)
+				s.log.Warn("Lost permissions in a selected namespace; continuing in the others", "namespace", namespace,
+					"hint", "if it stays Terminating, remove the finalizers as in docs/runbook.md#unblock-a-drain-or-a-namespace-deletion")
 				lost = append(lost, namespace)
 			}
 		}

@@ -21,10 +21,12 @@ import (
 	"k8s.io/client-go/util/retry"
 	"k8s.io/utils/ptr"
 
+	"github.com/drover-dev/drover/internal/apis/drover/v1alpha1"
 	"github.com/drover-dev/drover/internal/core/cronjob"
 	"github.com/drover-dev/drover/internal/core/cronjob/backfill"
 	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/core/job"
+	"github.com/drover-dev/drover/internal/kubeclient/droverclient"
 	"github.com/drover-dev/drover/internal/kubeclient/jobhold"
 	"github.com/drover-dev/drover/internal/webhook"
 )
@@ -43,7 +45,7 @@ func newPrepareUninstall(o *Options) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "prepare-uninstall",
 		Short: "Stop assigning new Jobs to Drover and list the objects that still depend on it",
-		Long: `Disable the namespace opt-in webhook, then list the unfinished Jobs and the CronJobs that depend on Drover.
+		Long: `Disable the namespace opt-in webhook, then list the unfinished Jobs and Backfills and the CronJobs that depend on Drover.
 A Job's spec.managedBy is immutable, so no other controller can finish it. This command deletes nothing.
 Once nothing depends on Drover, it removes the finalizer ` + spec.RecordFinalizer + ` from all Jobs.
 Opt-in stays disabled while you wait for those Jobs, unless you pass --restore-opt-in.
@@ -152,6 +154,11 @@ func reportDependents(ctx context.Context, kube kubernetes.Interface, o *Options
 		if err := cronJobs.EachListItem(ctx, metav1.ListOptions{}, report); err != nil {
 			return fmt.Errorf("listing CronJobs: %w", err)
 		}
+		unfinished, err := reportBackfills(ctx, kube, namespace, out)
+		if err != nil {
+			return err
+		}
+		found = found || unfinished
 	}
 	if found {
 		return errDependents
@@ -162,6 +169,23 @@ func reportDependents(ctx context.Context, kube kubernetes.Interface, o *Options
 	}
 	fmt.Fprintln(out, "No Job or CronJob is assigned to Drover.")
 	return nil
+}
+
+// reportBackfills prints the unfinished Backfills. An uninstall would drop their runs, and strand the finalizer of the next Job.
+func reportBackfills(ctx context.Context, kube kubernetes.Interface, namespace string, out io.Writer) (found bool, err error) {
+	backfills, _, err := droverclient.Backfills(kube).List(ctx, namespace, metav1.ListOptions{})
+	if apierrors.IsForbidden(err) { // as for an installation without the cronjob controller
+		fmt.Fprintf(out, "Backfills were not checked: %v\n", err)
+	} else if err != nil && !apierrors.IsNotFound(err) {
+		return false, fmt.Errorf("listing Backfills: %w", err)
+	}
+	for _, b := range backfills {
+		if phase := b.Status.Phase; phase == "" || phase == v1alpha1.BackfillPending || phase == v1alpha1.BackfillRunning {
+			found = true
+			fmt.Fprintf(out, "Backfill %[1]s/%[2]s is unfinished: wait for it, or run kubectl delete backfill -n %[1]s %[2]s\n", b.Namespace, b.Name)
+		}
+	}
+	return found, nil
 }
 
 // releaseJobs removes the finalizer from the Jobs, once the built-in controller can no longer start their scheduled times.

@@ -16,7 +16,9 @@ import (
 	"k8s.io/client-go/kubernetes/fake"
 	"k8s.io/utils/ptr"
 
+	"github.com/drover-dev/drover/internal/apis/drover/v1alpha1"
 	"github.com/drover-dev/drover/internal/core/job"
+	"github.com/drover-dev/drover/internal/testutil/fakecrd"
 	"github.com/drover-dev/drover/internal/webhook"
 )
 
@@ -86,5 +88,26 @@ func TestUninstallLeavesNoFinalizerOnJobs(t *testing.T) {
 	}
 	if diff := cmp.Diff([]string{"other"}, j.Finalizers); diff != "" {
 		t.Errorf("finalizers (-want +got):\n%s", diff)
+	}
+}
+
+func TestUninstallWaitsForBackfills(t *testing.T) {
+	for phase, blocks := range map[v1alpha1.BackfillPhase]bool{
+		"": true, v1alpha1.BackfillPending: true, v1alpha1.BackfillRunning: true, v1alpha1.BackfillInvalid: false, v1alpha1.BackfillFailed: false,
+	} {
+		named := metav1.ObjectMeta{Namespace: "team", Name: "report-b1"}
+		held := &batchv1.Job{ObjectMeta: named}
+		held.Finalizers = []string{"drover.dev/run-record"}
+		kube := fakecrd.Wrap(fake.NewClientset(held))
+		kube.Backfills.Put(&v1alpha1.Backfill{ObjectMeta: named, Status: v1alpha1.BackfillStatus{Phase: phase}})
+		var out strings.Builder
+		err := reportDependents(t.Context(), kube, &Options{}, &out)
+		if errors.Is(err, errDependents) != blocks || strings.Contains(out.String(), "Backfill team/report-b1 is unfinished") != blocks {
+			t.Errorf("phase %q: got %v and %q", phase, err, out.String())
+		}
+		j, err := kube.BatchV1().Jobs("team").Get(t.Context(), held.Name, metav1.GetOptions{})
+		if err != nil || (len(j.Finalizers) > 0) != blocks {
+			t.Errorf("phase %q: the Job is %v, %v", phase, j, err)
+		}
 	}
 }

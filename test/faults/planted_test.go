@@ -66,8 +66,9 @@ var plantedBugs = []plantedBug{
 	},
 	{
 		"unseen-upstream-job-counts-as-success", "cronjob-after", "core/cronjob/graph",
-		"return record.Run{State: record.StateOf(t.Result), Job: name, Tick: *t}",
-		"if BUG && t.Result == spec.Running { return record.Run{State: record.RunSucceeded} }; return record.Run{State: record.StateOf(t.Result), Job: name, Tick: *t}",
+		"s.Ledger.Run(due, attempts); attempted {",
+		`s.Ledger.Run(due, attempts); attempted {
+		if BUG && run.State == record.RunRunning && len(s.jobs[due.Unix()]) == 0 { run.State = record.RunSucceeded }`,
 		"exists before its upstream has succeeded",
 	},
 	{

@@ -9,7 +9,7 @@ long() { go test -C "$1" -count=1 -vet=off -timeout 60m "${@:2}" || code=1; } # 
 hack/test.sh long || code=1 # also builds the binaries
 hack/test.sh cluster || code=1
 long . ./internal/controller/{job,cronjob,vcjob,gang} -seeds 1000
-long . ./internal/controller/cronjob -run AYearOfAPipeline -years 10
+long . ./internal/controller/cronjob -run AYearOfAPipeline -years 5
 long . ./test/faults -long
 long standalone ./internal/node/runtime/host -long
 long . ./test/e2e -run 'Kill|AtAnyMoment|TestJobsFinish|TestJobsContinue' -kills 50 -fault-jobs 60

@@ -29,7 +29,8 @@ func (c *Controller[C, J]) keepBeyondCronJob(ctx context.Context, h *v1alpha1.Cr
 	}
 	uid, err := c.namespaceUID(ctx, h.Namespace)
 	if apierrors.IsForbidden(err) || apierrors.IsNotFound(err) {
-		c.log.Warn("Cannot read the Namespace, so the record of runs is deleted with its CronJob", "history", reconcile.KeyOf(h), "err", err)
+		c.log.Warn("Cannot read the Namespace, so the record of runs is deleted with its CronJob",
+			"history", reconcile.KeyOf(h), "err", err)
 		return nil
 	}
 	if err != nil {

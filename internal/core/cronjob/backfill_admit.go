@@ -152,7 +152,9 @@ func importedProgress(o Observed, b backfill.State) (backfill.State, *v1alpha1.T
 	}
 	// Nor could it skip their times. Those in its own list of ranges were requested with --rerun.
 	known, records, pending := backfill.CoveredRecords(b.Covered[:len(b.Covered)-1]), backfill.MergedRecords(c, nil), len(b.Pending)
-	b.Pending = slices.DeleteFunc(b.Pending, func(due time.Time) bool { return backfill.Covers(records, due) && !backfill.Covers(known, due) })
+	b.Pending = slices.DeleteFunc(b.Pending, func(due time.Time) bool {
+		return backfill.Covers(records, due) && !backfill.Covers(known, due)
+	})
 	b.Skipped = pending - len(b.Pending)
 	return b, started
 }

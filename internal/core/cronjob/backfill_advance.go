@@ -113,7 +113,8 @@ func (a *advance) waitFor(cause string) {
 func (a *advance) giveUp(due time.Time, cause *record.Cause) {
 	a.b.Failed, a.plan.Blocked = a.b.Failed.With(due), append(a.plan.Blocked, due)
 	if len(a.plan.Events) == 0 {
-		a.plan.Events = a.o.Options.Wording.add(nil, DependencySkipped, spec.FormatTime(due), fmt.Sprintf("%s (backfill %d)", cause, a.b.ID))
+		why := fmt.Sprintf("%s (backfill %d)", cause, a.b.ID)
+		a.plan.Events = a.o.Options.Wording.add(nil, DependencySkipped, spec.FormatTime(due), why)
 	}
 }
 

@@ -72,7 +72,8 @@ func selectRuns(o Observed, req backfill.Request, name string) (backfill.State, 
 		return backfill.State{}, nil, err
 	}
 	b := backfill.State{UID: c.UID, ID: nextBackfillID(o, name), MaxParallel: req.MaxParallel}
-	b.Listed, b.IgnoreAfter, b.IgnoreCalendar = req.Times != nil || req.Filter != nil || req.WithUpstream, req.IgnoreAfter, req.IgnoreCalendar
+	b.Listed = req.Times != nil || req.Filter != nil || req.WithUpstream
+	b.IgnoreAfter, b.IgnoreCalendar = req.IgnoreAfter, req.IgnoreCalendar
 	if b.ID > backfill.MaxID {
 		return backfill.State{}, nil, fmt.Errorf("the CronJob has had %d backfills, which is the limit", backfill.MaxID)
 	}
@@ -92,9 +93,10 @@ func selectRuns(o Observed, req backfill.Request, name string) (backfill.State, 
 		switch run := step.Unrequested(due); {
 		case !req.IgnoreCalendar && d.isSkippedDate(due):
 			plan[i].Skip = SkipCalendar
-		case run.State == record.RunRunning:
+		case run.State == record.RunRunning: // a second Job would write the same output side by side
 			plan[i].Skip = SkipRunning
 		case req.Rerun && !req.IgnoreAfter && run.IsOpen() && d.isLeftToSchedule(due):
+			// A waiting run has nothing to repeat. With a Job of the backfill too, it would run twice once its upstream succeeds.
 			plan[i].Skip = SkipLeftToSchedule
 		case !req.IgnoreAfter && hasNoInput(g.Check(step, due)):
 			plan[i].Skip = SkipClockChange
@@ -193,7 +195,10 @@ func (d *decision) isLeftToSchedule(due time.Time) bool {
 
 // mayCatchUp reports whether the latest scheduled time can still start. Its ledger entry t may be nil.
 func (d *decision) mayCatchUp(t *record.Tick) bool {
-	return d.r.CatchUp != spec.CatchUpNone || t == nil || t.Outcome == record.Waiting || t.Outcome == record.FailedStart || t.Outcome == record.NotStarted
+	if d.r.CatchUp != spec.CatchUpNone || t == nil {
+		return true
+	}
+	return t.Outcome == record.Waiting || t.Outcome == record.FailedStart || t.Outcome == record.NotStarted
 }
 
 // checkUpstreams returns an *UnmetError if some of the times could not start.

@@ -112,7 +112,7 @@ func TestChildFromBatch(t *testing.T) {
 		"about to fail": {func(j *batchv1.Job) {
 			j.Status.Conditions = []batchv1.JobCondition{{Type: batchv1.JobFailureTarget, Status: "True"}, {Type: batchv1.JobFailed, Status: "False"}}
 		}, func(*spec.Child) {}},
-		"going":                    {func(j *batchv1.Job) { j.DeletionTimestamp = &died }, func(c *spec.Child) { c.Deleting = true }},
+		"going":                    {func(j *batchv1.Job) { j.DeletionTimestamp = &died }, func(c *spec.Child) { c.Deleting, c.DeletedAt = true, died.Time }},
 		"without owner":            {func(j *batchv1.Job) { j.OwnerReferences = nil }, func(c *spec.Child) { c.Controller = "" }},
 		"without a scheduled time": {func(j *batchv1.Job) { j.Annotations = nil }, func(c *spec.Child) { c.Due = time.Time{} }},
 		"with an invalid scheduled time": {func(j *batchv1.Job) {

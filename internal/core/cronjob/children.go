@@ -221,7 +221,12 @@ func (d *decision) recordResult(c *spec.Child) {
 	if !c.Finished() || !c.ScheduledBy(d.o.CronJob.Name) {
 		return
 	}
-	if t := d.ledger.Find(c.Due); t != nil && t.Outcome == record.Started && (t.Result == spec.Running || t.Result == spec.Gone || t.Inferred) {
+	t := d.ledger.Find(c.Due)
+	if t == nil || t.Outcome != record.Started {
+		return
+	}
+	// The Job outranks a guess: a lagging cache can make it look gone, and a manual run can set lastSuccessfulTime.
+	if t.Result == spec.Running || t.Result == spec.Gone || t.Inferred {
 		t.Result, t.Took, t.Inferred = c.Result, c.RunTime(), false
 	}
 }

@@ -22,7 +22,10 @@ func HasBackfillWork(c *spec.CronJob) bool {
 	if b, _ := backfill.FromAnnotation(c); !b.Done() && !backfill.WasImported(c, &b) || backfill.IsMirrorOwed(c) {
 		return true
 	}
-	return len(c.Backfills) > 0 && NextHistory(c, spec.Observer, "") != nil || slices.ContainsFunc(c.Backfills, func(object *v1alpha1.Backfill) bool {
+	if len(c.Backfills) > 0 && NextHistory(c, spec.Observer, "") != nil {
+		return true
+	}
+	return slices.ContainsFunc(c.Backfills, func(object *v1alpha1.Backfill) bool {
 		return !backfill.IsSettled(object) || c.Owns(object) && metav1.GetControllerOfNoCopy(object) == nil
 	})
 }
@@ -52,7 +55,8 @@ func nextHistory(c *spec.CronJob, role spec.Role, ledger, runs string) *v1alpha1
 	case role != spec.Observer && annotation != "" && record.Stored(c) == annotation && record.RunsText(c) == "":
 		next.Ledger, next.Supersedes = "", "" // the annotation has taken over
 	}
-	same := next.Ledger == stored.Ledger && next.Supersedes == stored.Supersedes && equality.Semantic.DeepEqual(next.Backfills, stored.Backfills)
+	same := next.Ledger == stored.Ledger && next.Supersedes == stored.Supersedes &&
+		equality.Semantic.DeepEqual(next.Backfills, stored.Backfills)
 	if runs != "" {
 		same = same && runs == record.RunsText(c) && c.OwnsHistory(stored) && spec.DeletedAt(stored).IsZero()
 	}

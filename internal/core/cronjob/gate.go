@@ -75,7 +75,7 @@ func (d *decision) passGate(candidates []time.Time) (ready []time.Time) {
 	held, dropped := false, false
 	for _, due := range candidates {
 		switch v := g.Check(self, due); {
-		case d.wasAttempted(due):
+		case d.wasAttempted(due): // also if that attempt has failed: the schedule repeats nothing
 			d.because("%s was started manually", spec.FormatTime(due))
 			d.ledger.Set(d.r.Schedule, record.Tick{Due: due, Outcome: record.SkippedElsewhere, Detail: record.DetailManual})
 			dropped = true
@@ -95,6 +95,8 @@ func (d *decision) passGate(candidates []time.Time) (ready []time.Time) {
 				ready = append(ready, due)
 			}
 		case v.Propagated || (v.Closed || v.Missing) && !held && !self.Next(due).After(d.now):
+			// A failed upstream can still be repaired, so the run waits until its next time. A skipped one gives it up at once, or
+			// each step of a pipeline would report the lost night a day later than the one before.
 			d.ledger.Set(d.r.Schedule, record.Tick{Due: due, Outcome: record.Waiting, Detail: v.Cause.Detail()})
 			if t := d.ledger.Find(due); t != nil {
 				d.giveUp(t)

@@ -61,12 +61,16 @@ const maxLedgerLead = 366 * 24 * time.Hour
 // with the time that its queued entries span.
 func (d *decision) isPlausible(l *record.Ledger) bool {
 	c := d.o.CronJob
-	if l.Until.After(d.o.Now.Add(maxLedgerLead)) || len(l.Ticks) > 0 && l.Ticks[len(l.Ticks)-1].Through.After(spec.Later(l.Until, d.o.Now)) {
+	if l.Until.After(d.o.Now.Add(maxLedgerLead)) {
+		return false
+	}
+	if n := len(l.Ticks); n > 0 && l.Ticks[n-1].Through.After(spec.Later(l.Until, d.o.Now)) {
 		return false
 	}
 	for i := range l.Ticks {
 		t := &l.Ticks[i]
-		if queued := t.Outcome == record.Waiting || t.Outcome == record.FailedStart && t.Due.After(c.Status.LastSchedule); !queued || t.Count == 1 {
+		queued := t.Outcome == record.Waiting || t.Outcome == record.FailedStart && t.Due.After(c.Status.LastSchedule)
+		if !queued || t.Count == 1 {
 			continue
 		}
 		if t.Due.Before(earliestAnchor(c)) {

@@ -119,7 +119,8 @@ func (d *decision) inferCause(due time.Time) (outcome record.Outcome, detail str
 // updateObservedWaiting keeps the latest scheduled time waiting while the built-in controller may still start it.
 func (d *decision) updateObservedWaiting() {
 	l := &d.ledger
-	if t := l.Find(l.Until); t != nil && l.Until.After(d.recordedUntil) && (t.Outcome == record.MissedLate || t.Outcome == record.SkippedActive) {
+	isNew := l.Until.After(d.recordedUntil)
+	if t := l.Find(l.Until); t != nil && isNew && (t.Outcome == record.MissedLate || t.Outcome == record.SkippedActive) {
 		l.Set(d.r.Schedule, record.Tick{Due: l.Until, Outcome: record.Waiting, Detail: t.Detail, Inferred: true})
 	}
 	for i := range l.Ticks {
@@ -136,8 +137,8 @@ func (d *decision) updateObservedWaiting() {
 			if deadline := d.o.CronJob.Spec.StartingDeadline; deadline != nil {
 				d.wake(t.Through.Add(*deadline + time.Second))
 			}
-		case t.Through.Before(d.status.LastSchedule) && d.r.Schedule.Next(t.Through).Add(startGrace).Before(d.awake()) && d.blockerAt(t.Through) == "":
-			t.Outcome, t.Detail, t.Inferred = record.Unobserved, "", false // it may have run, and been pruned, while Drover was down
+		case d.mayHaveRunUnseen(t.Through):
+			t.Outcome, t.Detail, t.Inferred = record.Unobserved, "", false
 		case t.Detail != "":
 			t.Outcome = record.SkippedActive
 		case late:
@@ -146,6 +147,14 @@ func (d *decision) updateObservedWaiting() {
 			t.Outcome = record.MissedLate
 		}
 	}
+}
+
+// mayHaveRunUnseen reports whether the built-in controller may have started a time, and pruned its Job, while Drover was down.
+func (d *decision) mayHaveRunUnseen(due time.Time) bool {
+	if !due.Before(d.status.LastSchedule) {
+		return false // the status would show that start
+	}
+	return d.r.Schedule.Next(due).Add(startGrace).Before(d.awake()) && d.blockerAt(due) == ""
 }
 
 // builtInCandidate returns the scheduled time that the built-in controller starts as soon as the concurrency policy

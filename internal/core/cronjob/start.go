@@ -299,7 +299,11 @@ func (d *decision) queue() []time.Time {
 
 // waits reports whether an entry is queued: it is waiting, or its start failed and will be retried.
 func (d *decision) waits(t *record.Tick) bool {
-	return t.Outcome == record.Waiting || t.Outcome == record.FailedStart && t.Due.After(d.status.LastSchedule) && t.Due.After(d.ledger.Origin)
+	if t.Outcome == record.FailedStart {
+		// A later start, or an edit of the schedule, has ended its retries.
+		return t.Due.After(d.status.LastSchedule) && t.Due.After(d.ledger.Origin)
+	}
+	return t.Outcome == record.Waiting
 }
 
 // boundQueue drops the waiting runs that are past their deadline, and the oldest beyond the catch-up limit.

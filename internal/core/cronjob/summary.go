@@ -42,7 +42,8 @@ func summarize(o Observed, status spec.Status, l *record.Ledger) Summary {
 		if pruned && t.Result == spec.Failed {
 			s.LastFailure = spec.Later(s.LastFailure, t.Due.Add(r.Offset+t.Late+t.Took).Truncate(time.Second))
 		}
-		if next.IsZero() && !held && (t.Outcome == record.Waiting || t.Outcome == record.NotStarted && t.Through.Equal(l.Until) || l.Retried(t, r) > 0) {
+		canStart := t.Outcome == record.Waiting || t.Outcome == record.NotStarted && t.Through.Equal(l.Until) || l.Retried(t, r) > 0
+		if next.IsZero() && !held && canStart {
 			next = t.Through
 			if r.Queues() {
 				next = t.Due

@@ -127,7 +127,11 @@ func Import(c *spec.CronJob) (create, cancel *v1alpha1.Backfill) {
 		return create, nil
 	}
 	object := importedAs(c, &b)
-	if object != nil && !object.Spec.Cancel && b.Canceled > 0 && len(b.Pending) == 0 && (object.Status.ID == 0 || object.Status.Pending > 0) {
+	if object == nil || object.Spec.Cancel {
+		return nil, nil
+	}
+	// The mirror of a Backfill that has skipped times looks canceled too, but then the Backfill has nothing pending either.
+	if b.Canceled > 0 && len(b.Pending) == 0 && (object.Status.ID == 0 || object.Status.Pending > 0) {
 		return nil, object
 	}
 	return nil, nil

@@ -14,7 +14,8 @@ import (
 // Results returns the results in the statuses of c's backfills. Earlier releases stored them only there, unless c was part of a
 // pipeline.
 func Results(c *spec.CronJob) (r record.Results) {
-	objects := slices.SortedFunc(slices.Values(c.Backfills), func(a, b *v1alpha1.Backfill) int { return cmp.Compare(a.Status.ID, b.Status.ID) })
+	objects := slices.Clone(c.Backfills) // by ID, so that the newest attempt is set last
+	slices.SortFunc(objects, func(a, b *v1alpha1.Backfill) int { return cmp.Compare(a.Status.ID, b.Status.ID) })
 	for _, object := range objects {
 		if !c.HasAccepted(object) || object.Status.Phase == v1alpha1.BackfillInvalid {
 			continue

@@ -81,7 +81,8 @@ func (p *upstreamPlanner) visit(s *Step, due time.Time) error {
 		case up == nil:
 			return fmt.Errorf("the upstream %s does not exist", need.Ref)
 		case need.Time.IsZero() && need.State == record.RunSkipped:
-			return fmt.Errorf("the run of %s for %s has no input: %s", s.Ref, spec.FormatTime(due), record.Cause{Step: need.Ref, Reason: record.CauseClock})
+			cause := record.Cause{Step: need.Ref, Reason: record.CauseClock}
+			return fmt.Errorf("the run of %s for %s has no input: %s", s.Ref, spec.FormatTime(due), cause)
 		case need.Time.IsZero():
 			return fmt.Errorf("the upstream %s has no scheduled time at or before %s", need.Ref, spec.FormatTime(due))
 		case need.State != record.RunWaiting && need.State != record.RunPending:

@@ -45,7 +45,9 @@ func (a Attempt) State() RunState {
 
 // attemptOf returns the attempt that a Job of a CronJob is.
 func attemptOf(cronJob string, job *spec.Child) Attempt {
-	a := Attempt{Due: time.Unix(job.Due.Unix(), 0).UTC(), Job: job.Name, Created: job.Created.UTC(), Ended: job.Ended.UTC(), Result: job.Result}
+	a := Attempt{
+		Due: time.Unix(job.Due.Unix(), 0).UTC(), Job: job.Name, Created: job.Created.UTC(), Ended: job.Ended.UTC(), Result: job.Result,
+	}
 	switch {
 	case job.Repeat && job.Rerun:
 		a.Starter = ByRerun

@@ -279,7 +279,8 @@ func decodeTick(word string, last int64) (Tick, error) {
 		}
 	}
 	// Scheduled times are at least a second apart, and each start has an entry of its own.
-	if span := t.Through.Unix() - t.Due.Unix(); (t.Count > 1) != (span > 0) || int64(t.Count) > span+1 || t.Outcome == Started && t.Count > 1 {
+	span := t.Through.Unix() - t.Due.Unix()
+	if (t.Count > 1) != (span > 0) || int64(t.Count) > span+1 || t.Outcome == Started && t.Count > 1 {
 		return bad()
 	}
 	if detail == "" {

@@ -61,7 +61,9 @@ func decodeRuns(text string) (r Runs, s storedRuns, ok bool) {
 		return set
 	}
 	r = Runs{Tracked: true, Since: s.Since, Schedules: s.Schedules}
-	r.Results = Results{Kept: true, Succeeded: parse(s.Succeeded), Failed: parse(s.Failed), Unknown: parse(s.Unknown), Blocked: parse(s.Blocked)}
+	r.Results = Results{
+		Kept: true, Succeeded: parse(s.Succeeded), Failed: parse(s.Failed), Unknown: parse(s.Unknown), Blocked: parse(s.Blocked),
+	}
 	if !ok || !slices.IsSortedFunc(s.Schedules, func(a, b Period) int { return a.From.Compare(b.From) }) {
 		return Runs{}, s, false
 	}

@@ -66,7 +66,10 @@ const (
 
 // IsFinal reports whether a start condition has closed the entry, so that its time does not start even while it is the latest.
 func (t *Tick) IsFinal() bool {
-	return t != nil && (t.Outcome == SkippedDependency || t.Outcome == SkippedCalendar || t.Outcome == SkippedElsewhere && t.Detail == DetailManual)
+	if t == nil {
+		return false
+	}
+	return t.Outcome == SkippedDependency || t.Outcome == SkippedCalendar || t.Outcome == SkippedElsewhere && t.Detail == DetailManual
 }
 
 // WaitingForDependency is the String of a run that a start condition holds.

@@ -158,7 +158,10 @@ func (p *Pipelines) Waiting(ref pipeline.Ref) (runs []StepRun) {
 		return nil
 	}
 	for _, t := range s.Ledger.Ticks {
-		for due := t.Due; t.WaitsForDependency() && !due.IsZero() && !due.After(t.Through) && len(runs) < limit; due = s.Earliest(due.Add(time.Second)) {
+		if !t.WaitsForDependency() {
+			continue
+		}
+		for due := t.Due; !due.IsZero() && !due.After(t.Through) && len(runs) < limit; due = s.Earliest(due.Add(time.Second)) {
 			runs = append(runs, describeRun(g, ref, due))
 		}
 	}
@@ -178,14 +181,18 @@ func describeRun(g *graph.Graph, ref pipeline.Ref, due time.Time) StepRun {
 	}
 	r, v := s.Run(due), g.Check(s, due)
 	run.State, run.Outcome, run.Job, run.Needs = r.State, string(r.State), r.Job, v.Needs
+	// The calendar also explains a time that has no entry, or whose entry names only a suspension.
+	unexplained := r.State == record.RunPending || r.State == record.RunUnknown || r.Tick.Outcome == record.SkippedSuspended
+	// "started" says less than the state, unless the Job was deleted or replaced.
+	cutShort := r.State == record.RunUnknown && r.Tick.Result != spec.Complete
 	switch {
-	case r.Job == "" && (r.State == record.RunPending || r.State == record.RunUnknown || r.Tick.Outcome == record.SkippedSuspended) && g.IsSkipped(s, due):
+	case r.Job == "" && unexplained && g.IsSkipped(s, due):
 		run.State, run.Outcome = record.RunSkipped, record.Tick{Outcome: record.SkippedCalendar}.String()
 	case r.State == record.RunWaiting && v.Cause != nil:
 		run.Outcome, run.Cause = record.WaitingForDependency, v.Cause
 	case r.Tick.Outcome == record.SkippedDependency:
 		run.Outcome, run.Cause = r.Tick.String(), new(g.CauseOf(s, due, &r))
-	case r.Tick.Outcome != 0 && !r.Tick.WaitsForDependency() && (r.Tick.Outcome != record.Started || r.State == record.RunUnknown && r.Tick.Result != spec.Complete):
+	case r.Tick.Outcome != 0 && !r.Tick.WaitsForDependency() && (r.Tick.Outcome != record.Started || cutShort):
 		run.Outcome = r.Tick.String()
 	}
 	return run
@@ -217,7 +224,8 @@ func (p *Pipelines) Mismatch(ref, upstream pipeline.Ref, now time.Time) string {
 		case up.Latest(due).Equal(due):
 			return differ + fmt.Sprintf("no run waits for the upstream's run of %s", spec.FormatTime(upDue))
 		default:
-			return differ + fmt.Sprintf("the run of %s needs the upstream's run of %s", spec.FormatTime(due), spec.FormatTime(graph.New(p.Step).Match(up, due)))
+			needed := graph.New(p.Step).Match(up, due)
+			return differ + fmt.Sprintf("the run of %s needs the upstream's run of %s", spec.FormatTime(due), spec.FormatTime(needed))
 		}
 	}
 	return ""

@@ -130,7 +130,10 @@ func (o *adoptOptions) confirmOrRevert(ctx context.Context, crons typedbatchv1.C
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), revertTimeout) // also after Ctrl-C
 	defer cancel()
 	if err := setAdopted(ctx, crons, name, false); err != nil {
-		return fmt.Errorf("no Drover controller confirmed the adoption; run \"drover release %s\", because reverting it failed: %w", name, err)
+		return &cmdutil.Error{
+			Err: fmt.Errorf("no Drover controller confirmed the adoption, and reverting it failed: %w", err),
+			Try: []string{o.factory.Line("release %s --force", name)},
+		}
 	}
 	return errors.New("no Drover controller confirmed the adoption, so it was reverted; " +
 		"check that drover-controller runs the cronjob controller for this namespace")

@@ -103,6 +103,10 @@ func ReviewHolds(o Observed, m HoldMemory) (h Holds) {
 		stopped := job.Deleting && !job.Finished()
 		unstored := o.Rules.Role != spec.Observer && job.Due.After(c.Status.LastSchedule)
 		needed := job.ScheduledBy(c.Name) && (unstored || handingOver) || neededByBackfill(job)
+		// No event ends the hold on the Job of an unknown backfill, and a suspended CronJob has no other alarm.
+		if end := job.Created.Add(backfill.UnknownHold); neededByBackfill(job) && end.After(o.Now) {
+			h.Wake = spec.Earlier(cmp.Or(h.Wake, end), end)
+		}
 		// A stopped Job will never have a result.
 		if storesResults(o, &ledger) && !stopped && !job.Due.IsZero() {
 			needed = needed || !job.Finished() || ledger.Lacks(c.Name, job)

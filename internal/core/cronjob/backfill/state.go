@@ -158,8 +158,8 @@ func (b *State) Cancel(cronJob string, jobs []spec.Child) {
 	b.Canceled, b.Pending = b.Canceled+len(b.Pending), nil
 }
 
-// unknownBackfillHold is how long the Job of an unknown backfill is kept from pruning.
-const unknownBackfillHold = 24 * time.Hour
+// UnknownHold is how long the Job of an unknown backfill is kept from pruning.
+const UnknownHold = 24 * time.Hour
 
 // Needs returns a function that reports whether a Job is the only record of its start or its result. That includes
 // the Jobs of a backfill that c does not show, because the cache of Backfills may be stale or unavailable.
@@ -178,7 +178,7 @@ func Needs(c *spec.CronJob, now time.Time) func(*spec.Child) bool {
 	return func(job *spec.Child) bool {
 		id := spec.BackfillIDOf(c.Name, job)
 		if id > lastID || id > 0 && awaitsStatus(c, id) {
-			return now.Sub(job.Created) < unknownBackfillHold
+			return now.Sub(job.Created) < UnknownHold
 		}
 		return slices.ContainsFunc(unfinished, func(b State) bool {
 			return b.ID == id && (b.Active.Contains(job.Due) || b.Pending.Contains(job.Due))

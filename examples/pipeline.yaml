@@ -17,6 +17,7 @@ kind: CronJob
 metadata:
   name: extract
   annotations:
+    drover.dev/dst: once # 02:00 is skipped in spring and repeated in autumn; this runs once on both nights
     drover.dev/run-env: "true" # sets $DROVER_SCHEDULED_DATE, which drover.dev/after implies
 spec:
   schedule: "0 2 * * *"
@@ -48,6 +49,7 @@ metadata:
   name: transform
   annotations:
     drover.dev/after: cronjob/extract
+    drover.dev/dst: once
 spec:
   schedule: "0 2 * * *"
   timeZone: Europe/Berlin
@@ -79,6 +81,7 @@ metadata:
   name: merge
   annotations:
     drover.dev/after: cronjob/transform
+    drover.dev/dst: once
 spec:
   schedule: "0 2 * * *"
   timeZone: Europe/Berlin

@@ -74,6 +74,9 @@ func (p *predictor) checkCronJobDependencies(ctx context.Context, o *object) err
 		o.reject(step.Problem.Error())
 		return nil //nolint:nilerr // reject has recorded it
 	}
+	if len(pipelines.Of(step.Ref)) > 0 {
+		o.noteClockChanges(step, p.now)
+	}
 	for _, d := range step.After {
 		switch up := pipelines.Step(d.Ref); {
 		case up == nil:

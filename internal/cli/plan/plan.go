@@ -61,8 +61,8 @@ are created or deleted. Nothing is changed.
 The manifests are applied as a server-side dry run, which needs the same permissions as applying them. The results go
 through the controllers' own decision functions for Jobs, CronJobs, Volcano Jobs, Volcano CronJobs and JobFlows.
 The plan covers their immediate reaction. It does not predict quotas, queue admission, scheduling or the results of pods.
-It reports missing upstreams and mismatched schedules in drover.dev/after. The exit code is 1 if an object would be
-rejected, has an invalid start condition, or is in a dependency cycle.
+It reports missing upstreams, mismatched schedules, and the steps of a pipeline that a clock change would skip or repeat.
+The exit code is 1 if an object would be rejected, has an invalid start condition, or is in a dependency cycle.
 
 ` + cmdutil.ExitCodesHelp(cmdutil.ExitOK, cmdutil.ExitFailed, cmdutil.ExitUsage, cmdutil.ExitUnreachable),
 		Example: `  drover plan -f backup.yaml

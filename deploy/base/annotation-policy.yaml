@@ -19,9 +19,9 @@ spec:
     expression: >-
       ['after', 'after-timeout', 'avoid-failed-nodes', 'backfill', 'backoff', 'catch-up', 'catch-up-limit', 'concurrency', 'day-match',
       'deadline', 'dst', 'group', 'group-limit', 'host-filesystem', 'host-process', 'imported-source', 'items', 'ledger', 'max-active',
-      'notify', 'notify-after', 'on-edit', 'oom-retry', 'prune-terminated', 'rerun-of', 'respect-concurrency', 'respect-minimum',
-      'retain-failed-logs', 'retry-of', 'retry-state', 'run-env', 'run-of', 'scheduled-by', 'skip-dates', 'spread', 'start-state',
-      'start-timeout', 'start-timeout-from', 'suspend', 'ttl-when-aborted']
+      'notify', 'notify-after', 'on-edit', 'oom-retry', 'overrides', 'prune-terminated', 'rerun-of', 'respect-concurrency',
+      'respect-minimum', 'retain-failed-logs', 'retry-of', 'retry-state', 'run-env', 'run-of', 'scheduled-by', 'skip-dates', 'spread',
+      'start-state', 'start-timeout', 'start-timeout-from', 'suspend', 'ttl-when-aborted']
   # The unknown keys after and before this request: of the object, its Job template and its pod template.
   - name: unknown
     expression: >-

@@ -12,6 +12,8 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/drover-dev/drover/internal/archive"
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
+	"github.com/drover-dev/drover/internal/query/workload"
 )
 
 const (
@@ -139,6 +141,8 @@ func (ix *Index) scheduleState(ctx context.Context, s *snapshot, c *cronFacts) (
 	}
 	if result != nil && c.succeeded.Has(result.due()) { // its successful Job may have been deleted since
 		result = &Run{State: Succeeded, Start: result.Start}
+	} else if result != nil {
+		result = s.newestAttempt(c, result)
 	}
 	switch {
 	case c.job.Spec.Suspend:
@@ -149,6 +153,29 @@ func (ix *Index) scheduleState(ctx context.Context, s *snapshot, c *cronFacts) (
 		return result.ShownState(), result
 	}
 	return Upcoming, nil
+}
+
+// newestAttempt returns the attempt that decides the run of result: a success does not count once it has been run again. It returns nil
+// if the result of that attempt is unknown.
+func (s *snapshot) newestAttempt(c *cronFacts, result *Run) *Run {
+	if record.RunsText(c.job) == "" {
+		return result
+	}
+	ledger, due := record.Load(c.job), result.due()
+	newest, attempted := ledger.Run(due, ledger.AttemptsAt(c.ref.Name, due, nil))
+	if !attempted || newest.Job == result.Name {
+		return result
+	}
+	job := Ref{Kind: workload.Lookup(c.ref.Kind).Cron.Jobs, Namespace: c.ref.Namespace, Name: newest.Job}
+	switch live := s.byName[job]; {
+	case live != nil:
+		return new(live.run)
+	case newest.State == record.RunUnknown:
+		return nil
+	case newest.Blocked:
+		return &Run{Ref: c.ref, State: Missed, Scheduled: due, Start: result.Start}
+	}
+	return &Run{Ref: job, State: cellStates[newest.State], Scheduled: due, Start: result.Start}
 }
 
 // latestResult returns the run that succeeded, failed or was missed for the latest scheduled time, or nil.

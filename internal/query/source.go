@@ -13,7 +13,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
@@ -163,46 +162,6 @@ func (s *Source) Deleted(ctx context.Context, kind string, f Filter) ([]*Workloa
 	}
 	err = s.tolerate(ctx, loads.Wait())
 	return slices.DeleteFunc(all, func(w *Workload) bool { return w == nil }), err
-}
-
-// CronRuns returns the live and archived Jobs of a CronJob, newest first. The CronJob itself need not exist any more.
-func (s *Source) CronRuns(ctx context.Context, cron Ref, f Filter) ([]Run, error) {
-	kind := workload.Lookup(workload.Lookup(cron.Kind).Cron.Jobs)
-	list, err := kind.Open(s.Client, cron.Namespace).List(ctx, metav1.ListOptions{})
-	if err != nil {
-		return nil, fmt.Errorf("listing its Jobs: %w", err)
-	}
-	var runs []Run
-	live := map[string]*Workload{}
-	err = meta.EachListItem(list, func(object runtime.Object) error {
-		if w := Live(kind, object); w.series() == cron.withoutUID() && f.Matches(&w.Run) {
-			runs, live[w.UID] = append(runs, w.Run), w
-		}
-		return nil
-	})
-	if err != nil {
-		return nil, err
-	}
-	if runs, err = s.withArchivedRuns(ctx, cron, runs, f); err != nil {
-		return nil, err
-	}
-	var undiagnosed []*Workload
-	for i := range runs {
-		if w := live[runs[i].UID]; w != nil && runs[i].ExitCode == nil {
-			undiagnosed = append(undiagnosed, w)
-		}
-	}
-	diagnoses := s.DiagnoseAll(ctx, undiagnosed)
-	for i := range runs {
-		switch r, d := &runs[i], diagnoses[types.UID(runs[i].UID)]; {
-		case d != nil:
-			r.setDiagnosis(d)
-		case r.State == Succeeded && r.ExitCode == nil && live[r.UID] != nil:
-			pods, _ := s.LivePods(ctx, live[r.UID]) // the user may not be allowed to list pods
-			r.ExitCode = exitCodeOf(r.State, pods)
-		}
-	}
-	return runs, nil
 }
 
 // withArchivedRuns merges the archived runs of a CronJob into its live ones, and returns the page of f.

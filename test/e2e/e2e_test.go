@@ -10,6 +10,8 @@
 //	exits CODE ARGS...      the same, and drover exits with CODE
 //	until PATTERN ARGS...   the same, repeated until the output matches PATTERN, for at most four minutes;
 //	                        ^ and $ match at each line, so \A\z is the pattern for no output
+//	paste CODE FILE PATTERN run in a shell the one command that the output in FILE advises and that matches PATTERN;
+//	                        it exits with CODE
 //	expand FILE...          replace $WORK in files by the directory of the script
 //	ports FILE WORD...      replace words in a file by free ports; $WORD is then the port, and later files get the same one
 //	release POD FILE        create the file that a pod waits for before it exits
@@ -52,7 +54,7 @@ const clientEnv = "GOGC=1000"
 var scriptSlots = make(chan struct{}, 6)
 
 // waitingScripts mostly wait for a schedule or a timeout. They start first and need no slot, so that they do not finish last.
-var waitingScripts = []string{"jobflow-published", "vcjob-cron", "vcjob-minutes", "vcjob-edge-cases"}
+var waitingScripts = []string{"cronjob-night", "jobflow-published", "vcjob-cron", "vcjob-minutes", "vcjob-edge-cases"}
 
 func TestScripts(t *testing.T) {
 	p := testcluster.Start(t, testcluster.Options{})
@@ -86,7 +88,7 @@ func TestScripts(t *testing.T) {
 				return os.Geteuid() == 0, nil
 			},
 			Cmds: map[string]func(*testscript.TestScript, bool, []string){
-				"drover": drover, "exits": exits, "until": until, "expand": expand, "ports": ports, "release": release,
+				"drover": drover, "exits": exits, "until": until, "expand": expand, "ports": ports, "release": release, "paste": paste,
 			},
 		})
 	})
@@ -167,15 +169,36 @@ func exits(ts *testscript.TestScript, neg bool, args []string) {
 	}
 	want, err := strconv.Atoi(args[0])
 	ts.Check(err)
-	err = ts.Exec("drover", inNamespace(ts, args[1:])...)
-	got := 0
-	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
-		got = exit.ExitCode()
-	} else {
-		ts.Check(err)
-	}
-	if got != want {
+	if got := exitCode(ts, ts.Exec("drover", inNamespace(ts, args[1:])...)); got != want {
 		ts.Fatalf("drover %q: exit code %d, want %d", args[1:], got, want)
+	}
+}
+
+func exitCode(ts *testscript.TestScript, err error) int {
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
+		return exit.ExitCode()
+	}
+	ts.Check(err)
+	return 0
+}
+
+// advisedCommand matches a command line from its program to the end of the line, with any comment.
+var advisedCommand = regexp.MustCompile(`(?m)\bdrover -.*$`)
+
+func paste(ts *testscript.TestScript, neg bool, args []string) {
+	if neg || len(args) != 3 {
+		ts.Fatalf("usage: paste CODE FILE PATTERN")
+	}
+	want, err := strconv.Atoi(args[0])
+	ts.Check(err)
+	pattern, err := regexp.Compile(args[2])
+	ts.Check(err)
+	lines := advisedCommand.FindAllString(ts.ReadFile(args[1]), -1)
+	if lines = slices.DeleteFunc(lines, func(line string) bool { return !pattern.MatchString(line) }); len(lines) != 1 {
+		ts.Fatalf("%d advised commands match %s, want 1: %q", len(lines), args[2], lines)
+	}
+	if got := exitCode(ts, ts.Exec("sh", "-c", lines[0])); got != want {
+		ts.Fatalf("%s: exit code %d, want %d", lines[0], got, want)
 	}
 }
 

@@ -20,6 +20,8 @@ type backfillOptions struct {
 	Range                       backfillRange
 	Start, DryRun, Cancel, Wait bool
 	Output                      string
+
+	flagArgs []string // the flags as the user wrote them
 }
 
 // NewCmdBackfill returns the backfill command.
@@ -32,7 +34,8 @@ func NewCmdBackfill(f *cmdutil.Factory) *cobra.Command {
 continues after this command exits and across restarts. Without a range, show the progress of the latest backfill.
 
 Containers get $DROVER_SCHEDULED_TIME, $DROVER_SCHEDULED_DATE and $DROVER_PREVIOUS_SCHEDULED_TIME. Times that have run,
-or may have, are skipped unless --rerun is set; --failed repeats only those that failed and have not succeeded since.
+or may have, are skipped unless --rerun is set; --failed repeats only those whose last attempt failed.
+A time that is running, or that the schedule is about to start, gets no second Job: --wait waits for that run too.
 The Jobs run alongside the regular ones, whatever the concurrency policy, and also while the CronJob is suspended. They
 count toward its history limits. A backfill has at most 10000 scheduled times.
 
@@ -57,6 +60,7 @@ midnight) or "2026-03-29 02:30", both in UTC unless --tz is set; 2026-03-29T02:3
   drover backfill merge --dates 2026-03-01..2026-03-07 --with-upstream`,
 		ValidArgsFunction: cmdutil.CompleteKind(f, "cronjob"),
 		Args: func(cmd *cobra.Command, args []string) error {
+			o.flagArgs = cmdutil.FlagArgs(cmd)
 			if err := o.parseRequest(cmd.Flags().Changed("max-parallel")); err != nil {
 				return err
 			}
@@ -69,7 +73,7 @@ midnight) or "2026-03-29 02:30", both in UTC unless --tz is set; 2026-03-29T02:3
 	flags.StringVar(&o.Range.toText, "to", "", "End of the range, inclusive")
 	flags.StringVar(&o.Range.datesText, "dates", "", "Whole days in the CronJob's time zone: DATE or DATE..DATE, separated by commas")
 	flags.StringVar(&o.Range.zoneText, "tz", "", "Time zone of --from, --to and --dates, such as Europe/Berlin")
-	flags.BoolVar(&o.Range.failed, "failed", false, "Run only the times that failed and have not succeeded since; a range is optional")
+	flags.BoolVar(&o.Range.failed, "failed", false, "Run only the times whose last attempt failed; a range is optional")
 	flags.BoolVar(&o.Request.WithUpstream, "with-upstream", false, "Also run the upstream times that are not known to have succeeded")
 	flags.BoolVar(&o.Request.IgnoreAfter, "ignore-after", false, "Do not wait for upstreams")
 	flags.BoolVar(&o.Request.IgnoreCalendar, "ignore-calendar", false, "Also run the times on skipped dates")
@@ -77,7 +81,7 @@ midnight) or "2026-03-29 02:30", both in UTC unless --tz is set; 2026-03-29T02:3
 	flags.BoolVar(&o.Request.Rerun, "rerun", false, "Also run the times that have already run")
 	flags.BoolVar(&o.DryRun, "dry-run", false, "List the scheduled times without running them")
 	flags.BoolVar(&o.Cancel, "cancel", false, "Drop the pending runs; active Jobs continue")
-	flags.BoolVar(&o.Wait, "wait", false, "Wait until the backfill has finished, and fail if a run failed")
+	flags.BoolVar(&o.Wait, "wait", false, "Wait until the backfill has finished, and fail if a run failed or its result is unknown")
 	cmdutil.AddRecordFlag(cmd, &o.Output)
 	return cmd
 }

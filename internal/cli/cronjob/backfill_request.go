@@ -9,10 +9,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"net/url"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/dustin/go-humanize/english"
@@ -29,6 +27,7 @@ import (
 	"github.com/drover-dev/drover/internal/controller/reconcile"
 	"github.com/drover-dev/drover/internal/core/cronjob"
 	"github.com/drover-dev/drover/internal/core/cronjob/backfill"
+	"github.com/drover-dev/drover/internal/core/cronjob/graph"
 	"github.com/drover-dev/drover/internal/core/cronjob/record"
 	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/kubeclient/droverclient"
@@ -58,14 +57,12 @@ func runBackfill(ctx context.Context, o *backfillOptions) error {
 			err = r.cancelUpstreams(ctx)
 		}
 	case o.Start:
-		err = retry.RetryOnConflict(conflictBackoff, func() error { return r.start(ctx) })
+		err = r.start(ctx)
 	}
 	if err == nil && !o.Start {
 		err = r.report(ctx, o.Ref)
 	} else if err == nil && o.Wait {
-		for _, ref := range r.requested {
-			err = cmp.Or(r.report(ctx, ref), err)
-		}
+		err = r.await(ctx)
 	}
 	if err != nil {
 		return cmdutil.ExplainNotFound(ctx, o.Factory, o.Ref, "backfilling", err)
@@ -79,33 +76,37 @@ type backfillRun struct {
 	client    kubernetes.Interface
 	namespace string
 
-	warnOnce  sync.Once
-	requested []workload.Ref // the CronJobs that got a backfill, upstreams first
+	plans []*plannedBackfill // upstreams first
 }
 
 func (r *backfillRun) now() time.Time { return r.Factory.Clock.Now().In(r.Factory.ControllerZone()) }
 
 func (r *backfillRun) start(ctx context.Context) error {
-	f, req := r.Factory, r.Request
+	f := r.Factory
 	target, err := r.observePipeline(ctx, r.Ref)
 	if err != nil {
 		return err
 	}
-	r.warnOnce.Do(func() {
-		for _, text := range r.Range.warnings(target.observed) {
-			f.Printf("Warning: %s\n", text)
-		}
-	})
-	if selected, err := r.Range.apply(&req, target.observed); err != nil {
+	for _, text := range r.Range.warnings(target.observed) {
+		f.Printf("Warning: %s\n", text)
+	}
+	target.request = r.Request
+	selected, err := r.Range.apply(&target.request, target.observed)
+	if err != nil {
 		return err
-	} else if !selected {
+	}
+	req := target.request
+	if r.Range.failed {
+		r.noteUnknown(target, unseenTimes(target.observed, req))
+	}
+	if !selected {
 		f.Printf("Nothing to run: no failed time is recorded.\n")
-		if r.Output == "" {
+		if r.plans = append(r.plans, target); r.Output == "" {
 			return nil
 		}
 		return r.list(nil)
 	}
-	if err := target.plan(req); err != nil {
+	if err := r.plan(target); err != nil {
 		return err
 	}
 	if s := target.observed.Rules.Schedule; !r.Range.failed {
@@ -113,21 +114,20 @@ func (r *backfillRun) start(ctx context.Context) error {
 			f.Printf("Warning: %s\n", lost)
 		}
 	}
-	var plans []*plannedBackfill
 	if req.WithUpstream {
-		if plans, err = r.planUpstreams(ctx, target); err != nil {
+		if r.plans, err = r.planUpstreams(ctx, target); err != nil {
 			return err
 		}
 	}
-	if plans = append(plans, target); r.DryRun {
-		return r.list(plans)
+	if r.plans = append(r.plans, target); r.DryRun {
+		return r.list(r.plans)
 	}
-	for _, p := range plans {
+	for _, p := range r.plans {
 		if err := r.submit(ctx, p); err != nil {
 			return err
 		}
 	}
-	if len(r.requested) == 0 {
+	if !slices.ContainsFunc(r.plans, func(p *plannedBackfill) bool { return !p.backfill.Done() || len(p.joined) > 0 }) {
 		f.Printf("Nothing to run in that range.\n")
 	}
 	return nil
@@ -136,20 +136,47 @@ func (r *backfillRun) start(ctx context.Context) error {
 // submit requests a backfill unless it is empty, and reports it.
 func (r *backfillRun) submit(ctx context.Context, p *plannedBackfill) error {
 	f, b := r.Factory, &p.backfill
+	if !b.Done() {
+		// Without the lock, it is the controller that leaves out a time that a command has just started.
+		_, err := withLock(ctx, f, r.client, r.namespace, p.ref, func(ctx context.Context) error {
+			return retry.RetryOnConflict(conflictBackoff, func() error { return r.planAndRequest(ctx, p) })
+		})
+		if err != nil {
+			return err
+		}
+	}
+	r.reportSkips(p)
 	if b.Done() {
-		r.reportSkips(p.times)
 		return nil
 	}
-	if err := r.request(ctx, p); err != nil {
-		return err
-	}
-	r.requested = append(r.requested, p.ref)
-	r.reportSkips(p.times)
 	if policy := p.observed.Rules.Concurrency; policy != spec.Allow && !p.observed.CronJob.Spec.Suspend {
 		f.Printf("Warning: the policy %s does not apply to backfill Jobs; suspend the CronJob if they must not overlap its regular runs\n", policy)
 	}
 	fmt.Fprintf(f.Streams.Out, "%s backfill %d requested: %s, %d at a time\n", p.ref, b.ID, english.Plural(len(b.Pending), "run", ""), b.MaxParallel)
 	return nil
+}
+
+// planAndRequest plans p again, because another command may have started one of its times before this one had the lock.
+func (r *backfillRun) planAndRequest(ctx context.Context, p *plannedBackfill) (err error) {
+	if p.observed, p.cron, err = workload.ObservePipeline(ctx, r.client, r.namespace, p.ref, r.now()); err != nil {
+		return err
+	}
+	if err := r.plan(p); err != nil || p.backfill.Done() {
+		return err
+	}
+	return r.request(ctx, p)
+}
+
+// await waits for all that the command has requested or joined. Of several errors it returns the last, whose advice covers the upstreams.
+func (r *backfillRun) await(ctx context.Context) (err error) {
+	for _, p := range r.plans {
+		var own error
+		if !p.backfill.Done() {
+			own = r.report(ctx, p.ref)
+		}
+		err = cmp.Or(own, r.awaitSkipped(ctx, p), err)
+	}
+	return err
 }
 
 // request creates the Backfill. Without its CRD or the permission, it uses the annotation, which every controller reads.
@@ -162,7 +189,7 @@ func (r *backfillRun) request(ctx context.Context, p *plannedBackfill) error {
 	}
 	cause := facts.Unreadable
 	if cause == nil {
-		object := backfill.NewObject(facts, b, p.rerun)
+		object := backfill.NewObject(facts, b, p.request.Rerun)
 		switch _, cause = create(ctx, object); {
 		case apierrors.IsAlreadyExists(cause): // another client was faster: plan again
 			return apierrors.NewConflict(v1alpha1.GroupVersion.WithResource("backfills").GroupResource(), object.Name, cause)
@@ -191,23 +218,6 @@ func (r *backfillRun) request(ctx context.Context, p *plannedBackfill) error {
 }
 
 func formatDue(t cronjob.BackfillTime) string { return t.Due.Format(time.RFC3339) }
-
-func (r *backfillRun) reportSkips(times []cronjob.BackfillTime) {
-	counts := map[string]int{}
-	for _, t := range times {
-		counts[t.Skip]++
-	}
-	delete(counts, "")
-	for _, why := range slices.Sorted(maps.Keys(counts)) {
-		override := "; --rerun overrides this"
-		if why == cronjob.SkipCalendar {
-			override = "; --ignore-calendar overrides this"
-		} else if r.Range.failed {
-			override = ""
-		}
-		r.Factory.Printf("Skipped %s (%s)%s.\n", english.Plural(counts[why], "scheduled time", ""), why, override)
-	}
-}
 
 func (r *backfillRun) cancel(ctx context.Context, ref workload.Ref) error {
 	observed, cron, err := workload.ObservePipeline(ctx, r.client, r.namespace, ref, r.now())
@@ -317,20 +327,50 @@ func (r *backfillRun) report(ctx context.Context, ref workload.Ref) error {
 		}
 		fmt.Fprintf(out, "  %s  %s  %s\n", result, due.Format(time.RFC3339), job)
 	}
-	if r.Wait && b.FailedRuns() == 0 && len(b.Failed) > 0 {
-		return &cmdutil.Error{
-			Err: fmt.Errorf("the result of %s is unknown; check the output before you repeat one", english.Plural(len(b.Failed), "run", "")),
-			Try: []string{r.Factory.Line("trigger %s --for %s", ref.Arg(), b.Failed[0].Format(time.RFC3339))},
-		}
+	if !r.Wait || len(b.Failed) == 0 {
+		return nil
 	}
-	if r.Wait && len(b.Failed) > 0 {
-		flags := "--failed"
-		if len(b.Blocked) > 0 {
-			flags += " --with-upstream"
-		}
-		return fmt.Errorf("%s failed; use %s to repeat the failed times", english.Plural(b.FailedRuns(), "run", ""), flags)
+	problem := &cmdutil.Error{Err: fmt.Errorf("%s failed", english.Plural(b.FailedRuns(), "run", "")), Try: r.repairAdvice(ctx, ref, &b)}
+	if b.FailedRuns() == 0 {
+		problem.Err = fmt.Errorf("the result of %s is unknown; check the output before you repeat one", english.Plural(len(b.Failed), "run", ""))
 	}
-	return nil
+	return problem
+}
+
+// repairAdvice returns the commands that repeat the unsuccessful runs of b, as far as they have not been repaired since.
+func (r *backfillRun) repairAdvice(ctx context.Context, ref workload.Ref, b *backfill.State) []string {
+	f := r.Factory
+	observed, _, err := workload.ObservePipeline(ctx, r.client, r.namespace, ref, r.now())
+	if err != nil {
+		return nil // the result matters more
+	}
+	step := StepOf(observed)
+	first := slices.IndexFunc(b.Failed, func(due time.Time) bool { return step.StateAt(due) != record.RunSucceeded })
+	if first < 0 {
+		f.Printf("Later attempts have succeeded for these times.\n")
+		return nil
+	}
+	// "--failed" leaves out unknown results, and needs the Backfill resource.
+	failed := step.FailedTimes()
+	if b.Name == "" || !slices.ContainsFunc(b.Failed, failed.Contains) {
+		return StartAdvice(f, ref, observed, b.Failed[first])
+	}
+	if isBusy(observed) {
+		return busyAdvice(f, ref)
+	}
+	line := f.Line("backfill %s --failed", cronArg(ref))
+	req := backfill.Request{From: failed[0], To: failed[len(failed)-1], Times: failed, MaxParallel: 1, IgnoreAfter: b.IgnoreAfter}
+	if req.IgnoreCalendar = b.IgnoreCalendar; b.IgnoreCalendar {
+		line += " --ignore-calendar"
+	}
+	if b.IgnoreAfter {
+		line += " --ignore-after"
+	}
+	_, times, err := cronjob.PlanBackfill(observed, req)
+	if _, unmet := errors.AsType[*graph.UnmetError](err); unmet {
+		return upstreamAdvice(f, observed, times, line)
+	}
+	return []string{line + "   # repeats the failed times"}
 }
 
 // isOutage reports whether a request failed because the API server is unreachable or overloaded.

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"k8s.io/apimachinery/pkg/runtime"
@@ -16,6 +17,7 @@ import (
 	"github.com/drover-dev/drover/internal/core/cronjob"
 	"github.com/drover-dev/drover/internal/core/cronjob/backfill"
 	"github.com/drover-dev/drover/internal/core/cronjob/graph"
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
 	"github.com/drover-dev/drover/internal/core/cronjob/view"
 	"github.com/drover-dev/drover/internal/core/pipeline"
 	"github.com/drover-dev/drover/internal/query/workload"
@@ -26,9 +28,12 @@ type plannedBackfill struct {
 	ref      workload.Ref
 	observed cronjob.Observed
 	cron     runtime.Object
-	rerun    bool
+	request  backfill.Request
 	backfill backfill.State
 	times    []cronjob.BackfillTime
+
+	joined  record.Times // they get no Job, because they are running or about to
+	unknown record.Times // they get none, although Drover did not see their result
 }
 
 func (r *backfillRun) observePipeline(ctx context.Context, ref workload.Ref) (p *plannedBackfill, err error) {
@@ -37,11 +42,17 @@ func (r *backfillRun) observePipeline(ctx context.Context, ref workload.Ref) (p 
 	return p, err
 }
 
-func (p *plannedBackfill) plan(req backfill.Request) (err error) {
-	p.rerun = req.Rerun
-	p.backfill, p.times, err = cronjob.PlanBackfill(p.observed, req)
+// plan selects the times of p.request.
+func (r *backfillRun) plan(p *plannedBackfill) (err error) {
+	f := r.Factory
+	if b, err := cronjob.LatestBackfill(p.observed); err == nil && !b.Done() {
+		return &cmdutil.Error{Err: fmt.Errorf("backfill %d is still in progress (%s)", b.ID, b.Progress()), Try: busyAdvice(f, p.ref)}
+	}
+	p.backfill, p.times, err = cronjob.PlanBackfill(p.observed, p.request)
 	if _, unmet := errors.AsType[*graph.UnmetError](err); unmet {
-		return fmt.Errorf("%w\nAdd --with-upstream to run the upstreams first, or --ignore-after to run without them", err)
+		line := f.Line("backfill %s %s", cronArg(p.ref), strings.Join(r.flagArgs, " "))
+		try := append(upstreamAdvice(f, p.observed, p.times, line), line+" --ignore-after   # runs without them")
+		return &cmdutil.Error{Err: err, Try: try}
 	}
 	return err
 }
@@ -56,13 +67,18 @@ func (r *backfillRun) planUpstreams(ctx context.Context, target *plannedBackfill
 	for _, up := range upstreams {
 		p, err := r.observePipeline(ctx, workload.StepRef(up.Step))
 		if err == nil {
-			err = p.plan(backfill.Request{
+			p.request = backfill.Request{
 				From: up.Times[0], To: up.Times[len(up.Times)-1], Times: up.Times,
 				MaxParallel: r.Request.MaxParallel, IgnoreCalendar: r.Request.IgnoreCalendar, WithUpstream: true,
-			})
+			}
+			err = r.plan(p)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("its upstream %s: %w", up.Step, err)
+			problem := &cmdutil.Error{Err: fmt.Errorf("its upstream %s: %w", up.Step, err)}
+			if advised, ok := errors.AsType[*cmdutil.Error](err); ok {
+				problem.Try = advised.Try
+			}
+			return nil, problem
 		}
 		plans = append(plans, p)
 	}

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/drover-dev/drover/internal/core/cronjob/spec"
+	"github.com/drover-dev/drover/internal/core/cronjob/graph"
 )
 
 // timeForm is how a time was written.
@@ -71,10 +71,10 @@ func endOfDay(day time.Time, zone *time.Location) time.Time {
 const ScheduledTimeHelp = `TIME is a date such as 2026-03-29, for the first scheduled time of that day; "2026-03-29 02:30", in the CronJob's time
 zone; 2026-03-29T02:30:00+02:00; or now or a duration such as -24h, for the latest scheduled time by then.`
 
-// ScheduledTime resolves the value of --for; see ScheduledTimeHelp. The result need not be a scheduled time of c: that is the case
-// if rules.LatestTime returns it unchanged.
-func ScheduledTime(text string, c *spec.CronJob, rules *spec.Rules, now time.Time) (time.Time, error) {
-	zone := rules.LocalZone()
+// ScheduledTime resolves the value of --for; see ScheduledTimeHelp. A date keeps the time that it had before an edit of the schedule.
+// The result need not be a scheduled time of step: it is one if step.Latest returns it unchanged.
+func ScheduledTime(text string, step *graph.Step, now time.Time) (time.Time, error) {
+	zone := step.Rules.LocalZone()
 	t, form, err := parseTimeIn(text, now, zone)
 	switch {
 	case err != nil:
@@ -82,14 +82,12 @@ func ScheduledTime(text string, c *spec.CronJob, rules *spec.Rules, now time.Tim
 	case t.Unix() <= 0:
 		return t, errors.New("use a time after 1970-01-01")
 	case form == relative:
-		if t = rules.LatestTime(c, t); t.IsZero() {
-			return t, fmt.Errorf("the schedule %q has no time by then: give an exact time", c.Spec.Schedule)
+		if t = step.Latest(t); t.IsZero() {
+			return t, fmt.Errorf("the schedule %q has no time by then: give an exact time", step.CronJob.Spec.Schedule)
 		}
-	case form == dateOnly:
-		if before := rules.LatestTime(c, t.Add(-time.Second)); !before.IsZero() {
-			if first := rules.Schedule.Next(before); !first.IsZero() && !first.After(endOfDay(t, zone)) {
-				t = first
-			}
+	case form == dateOnly && !step.Latest(t).IsZero():
+		for first := range step.Backfillable(t, endOfDay(t, zone)) {
+			return first.In(zone), nil
 		}
 	}
 	return t.Truncate(time.Second).In(zone), nil

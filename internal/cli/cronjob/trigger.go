@@ -3,6 +3,7 @@
 package cronjob
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,16 +15,20 @@ import (
 	"github.com/spf13/cobra"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/client-go/kubernetes"
 	"k8s.io/utils/ptr"
 
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/cli/cmdutil"
 	"github.com/drover-dev/drover/internal/controller/reconcile"
 	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
 	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/core/pipeline"
+	"github.com/drover-dev/drover/internal/core/suggest"
 	"github.com/drover-dev/drover/internal/query/workload"
 )
 
@@ -35,6 +40,8 @@ type triggerOptions struct {
 	For                string // "" starts a run without a scheduled time
 	IgnoreAfter        bool
 	Override           spec.Override
+
+	overrideArgs []string // Override as the user wrote it
 }
 
 // NewCmdTrigger returns the trigger command.
@@ -54,7 +61,8 @@ With --for, the Job is a run of that scheduled time: its containers get $DROVER_
 and $DROVER_PREVIOUS_SCHEDULED_TIME, its success releases the runs that wait for it, and the schedule no longer starts
 that time. That also holds with another COMMAND. Its upstream runs must have succeeded. A time in the future only sets
 the variables. A trigger without --for neither waits for upstreams nor releases other runs. Skipped dates do not apply
-to triggers.
+to triggers. A scheduled time has one attempt at a time, so the command fails while another Job runs it, or a backfill
+is about to.
 
 ` + ScheduledTimeHelp + `
 
@@ -108,6 +116,7 @@ func (o *triggerOptions) parse(env []string) error {
 	if o.Override.Container != "" && len(o.Override.Command) == 0 {
 		return cmdutil.Usagef("--container needs a command after --")
 	}
+	o.keepOverrideArgs(env)
 	for i, word := range o.Override.Command {
 		o.Override.Command[i] = literal(word)
 	}
@@ -129,6 +138,38 @@ func (o *triggerOptions) parse(env []string) error {
 	return nil
 }
 
+func (o *triggerOptions) keepOverrideArgs(env []string) {
+	for _, assignment := range env {
+		o.overrideArgs = append(o.overrideArgs, "--env", assignment)
+	}
+	if o.Override.Container != "" {
+		o.overrideArgs = append(o.overrideArgs, "--container", o.Override.Container)
+	}
+	if len(o.Override.Command) > 0 {
+		o.overrideArgs = slices.Concat(o.overrideArgs, []string{"--"}, o.Override.Command)
+	}
+}
+
+// line returns the user's command with other flags. It keeps the overrides, without which it would run something else.
+func (o *triggerOptions) line(flags ...string) string {
+	words := slices.Concat(flags, o.overrideArgs)
+	for i, word := range words {
+		words[i] = suggest.Quote(word)
+	}
+	return strings.TrimSpace(o.Factory.Line("trigger %s %s", cronArg(o.Ref), strings.Join(words, " ")))
+}
+
+// timeFlags returns the user's --for and --ignore-after.
+func (o *triggerOptions) timeFlags() (flags []string) {
+	if o.For != "" {
+		flags = append(flags, "--for", o.For)
+	}
+	if o.IgnoreAfter {
+		flags = append(flags, "--ignore-after")
+	}
+	return flags
+}
+
 // customize applies --for, --env and the command to a start.
 func (o *triggerOptions) customize(start *spec.Start, observed cronjob.Observed, cron runtime.Object) error {
 	f, c := o.Factory, observed.CronJob
@@ -144,7 +185,8 @@ func (o *triggerOptions) customize(start *spec.Start, observed cronjob.Observed,
 		}
 		return nil
 	}
-	due, err := ScheduledTime(o.For, c, observed.Rules, observed.Now)
+	step := StepOf(observed)
+	due, err := ScheduledTime(o.For, step, observed.Now)
 	if err != nil {
 		return cmdutil.Usagef("--for %q: %w", o.For, err)
 	}
@@ -152,7 +194,7 @@ func (o *triggerOptions) customize(start *spec.Start, observed cronjob.Observed,
 	var unmet error
 	start.Date, unmet = cronjob.DateFor(observed, due)
 	counts := false
-	switch latest := observed.Rules.LatestTime(c, due); {
+	switch latest := step.Latest(due); {
 	case start.Date.Early:
 		f.Printf("Warning: %s is in the future, so the Job neither replaces that run nor releases others\n", at)
 	case !latest.Equal(due):
@@ -160,13 +202,20 @@ func (o *triggerOptions) customize(start *spec.Start, observed cronjob.Observed,
 	default:
 		counts = true
 	}
+	if !start.Date.Early {
+		if err := CheckAttempt(f, o.Ref, observed, due, record.ByTrigger); err != nil {
+			return cmdutil.WrapNotFound(f, o.Ref, "triggering", err)
+		}
+		start.Name = cmp.Or(cronjob.ScheduledName(observed, due), start.Name)
+		start.Hold = cronjob.HoldsAttempts(c)
+	}
 	switch {
 	case unmet != nil && !o.IgnoreAfter:
 		problem := &cmdutil.Error{Doing: "triggering " + o.Ref.String(), Err: unmet}
-		if counts {
-			problem.Try = []string{f.Line("backfill %s --from %s --to %[2]s --rerun --with-upstream   # runs the upstreams first", o.Ref.Arg(), at)}
+		if counts && start.Override == nil {
+			problem.Try = backfillAdvice(f, o.Ref, observed, due)
 		}
-		problem.Try = append(problem.Try, f.Line("trigger %s --for %s --ignore-after", o.Ref.Arg(), at))
+		problem.Try = append(problem.Try, o.line("--for", at, "--ignore-after"))
 		return problem
 	case !counts:
 	case len(o.Override.Command) > 0:
@@ -196,37 +245,45 @@ func containerNames(cron runtime.Object) (names []string) {
 
 // runTrigger starts the Job and prints its name.
 func runTrigger(ctx context.Context, o *triggerOptions) error {
+	client, namespace, err := o.Factory.Connect()
+	if err != nil {
+		return err
+	}
+	start := func(ctx context.Context) (workload.Object, error) { return o.start(ctx, client, namespace) }
+	var job workload.Object
+	if o.For == "" {
+		job, err = start(ctx)
+	} else {
+		job, err = StartAttempt(ctx, o.Factory, client, namespace, o.Ref, start)
+	}
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintln(o.Factory.Streams.Out, jobRef(o.Ref, job.GetName()))
+	return err
+}
+
+func (o *triggerOptions) start(ctx context.Context, client kubernetes.Interface, namespace string) (workload.Object, error) {
 	f := o.Factory
-	client, err := f.Kubernetes()
-	if err != nil {
-		return err
-	}
-	namespace, err := f.Namespace()
-	if err != nil {
-		return err
-	}
 	observe := workload.Observe
 	if o.For != "" {
 		observe = workload.ObservePipeline
 	}
 	observed, cron, err := observe(ctx, client, namespace, o.Ref, f.Clock.Now().In(f.ControllerZone()))
 	if err != nil {
-		return cmdutil.ExplainNotFound(ctx, f, o.Ref, "triggering", err)
+		return nil, cmdutil.ExplainNotFound(ctx, f, o.Ref, "triggering", err)
 	}
 	plan, err := cronjob.Trigger(observed, o.RespectConcurrency)
 	if err != nil {
 		problem := &cmdutil.Error{Err: err}
 		if errors.Is(err, cronjob.ErrBlocked) {
-			name := o.Ref.Name
-			if kind := o.Ref.Kind; kind.Name != "cronjob" {
-				name = kind.Name + "/" + name
-			}
-			problem.Try = []string{f.Line("trigger %s   # without --respect-concurrency, to start it alongside the active Job", name)}
+			problem.Try = []string{o.line(o.timeFlags()...) + "   # without --respect-concurrency, to start it alongside the active Job"}
 		}
-		return problem
+		return nil, problem
 	}
-	if err := o.customize(&plan.Start[0], observed, cron); err != nil {
-		return err
+	start := &plan.Start[0]
+	if err := o.customize(start, observed, cron); err != nil {
+		return nil, err
 	}
 	kind := workload.Lookup(o.Ref.Kind.Cron.Jobs)
 	jobs := kind.Open(client, namespace)
@@ -235,17 +292,21 @@ func runTrigger(ctx context.Context, o *triggerOptions) error {
 			PropagationPolicy: ptr.To(metav1.DeletePropagationBackground), Preconditions: &metav1.Preconditions{UID: &d.UID},
 		})
 		if err != nil && !reconcile.IsGone(err) {
-			return cmdutil.WrapNotFound(f, o.Ref, "replacing "+d.Name+" of", err)
+			return nil, cmdutil.WrapNotFound(f, o.Ref, "replacing "+d.Name+" of", err)
 		}
 		f.Printf("%s deleted, to be replaced\n", kind.Qualified(d.Name))
 	}
-	for _, start := range plan.Start {
-		if err := o.Ref.Kind.Cron.Start(ctx, client, cron, start, metav1.CreateOptions{FieldManager: cmdutil.FieldManager}); err != nil {
-			return cmdutil.WrapNotFound(f, o.Ref, "triggering", err)
-		}
-		if _, err := fmt.Fprintln(f.Streams.Out, kind.Qualified(start.Name)); err != nil {
-			return err
+	job := workload.JobFor(cron, *start)
+	MarkOverride(job, start.Override)
+	created, err := workload.CreateJob(ctx, client, job, metav1.CreateOptions{FieldManager: cmdutil.FieldManager})
+	if apierrors.IsAlreadyExists(err) && start.Date != nil && start.Name == spec.JobName(o.Ref.Name, start.Date.Scheduled) {
+		err = &cmdutil.Error{
+			Err: fmt.Errorf("the schedule has just started that run as %s", start.Name),
+			Try: []string{f.Line("wait %s", jobRef(o.Ref, start.Name).Arg())},
 		}
 	}
-	return nil
+	if err != nil {
+		return nil, cmdutil.WrapNotFound(f, o.Ref, "triggering", err)
+	}
+	return created, nil
 }

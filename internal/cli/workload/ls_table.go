@@ -109,7 +109,8 @@ func (l *lister) cellReader(ctx context.Context) func(lsRow, time.Time) []string
 			delete(pipelines, c.Namespace)
 		}
 		printed[key] = true
-		return workload.CronJobCells(r.kind.Cron.Facts(histories.Apply(r.object)), now, func(ref pipeline.Ref) *graph.Step {
+		c.Attach(histories[key], nil)
+		return workload.CronJobCells(c, now, func(ref pipeline.Ref) *graph.Step {
 			if pipelines[c.Namespace] == nil {
 				steps, _ := workload.LoadSteps(ctx, client, c.Namespace, now)
 				pipelines[c.Namespace] = view.NewPipelines(steps)

@@ -16,7 +16,7 @@ func NewCmdRerun(f *cmdutil.Factory) *cobra.Command {
 		Short: "Run a Job, Volcano Job or JobFlow again from the start",
 		Long: `Create a copy of a workload, finished or not. The old one is kept, and the annotation ` + job.RerunOfAnnotation + `
 names it. TARGET is NAME, job/NAME, vcjob/NAME or jobflow/NAME. A Volcano Job gets new claims for its volumeClaim
-templates.`,
+templates. A Job of a CronJob keeps its scheduled time, and can be rerun only while no other Job runs that time.`,
 		Example: `  # Run a Job again and follow its logs
   drover rerun render --logs`,
 	})

@@ -19,6 +19,9 @@ import (
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/apis/volcano/flow"
 	"github.com/drover-dev/drover/internal/cli/cmdutil"
+	cronjobcli "github.com/drover-dev/drover/internal/cli/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob"
+	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/core/job"
 	"github.com/drover-dev/drover/internal/query/workload"
 )
@@ -36,6 +39,9 @@ type retryOptions struct {
 	Timeout time.Duration // of waiting; 0: none
 	Logs    bool
 	Output  *cmdutil.PrintFlags
+
+	CurrentTemplate bool // use the Job template that the CronJob has now
+	IgnoreAfter     bool // start although an upstream of the run is being repeated
 }
 
 // NewCmdRetry returns the retry command.
@@ -54,13 +60,18 @@ func NewCmdRetry(f *cmdutil.Factory) *cobra.Command {
                 with the svc plugin or a TaskCompleted policy the tasks cooperate, so all of them run
   JobFlow       resumes at the failed steps, with the current JobTemplates; no step may still be running
 
-A retry of a CronJob's Job keeps its scheduled time, and its success releases the runs that wait for that time. It has
-the old Job's template; after a change to the CronJob, use "drover trigger --for TIME" instead. A retry counts as the
-original for Jobs that still wait for it, and does not wait again for upstreams that the original has met.
+A retry counts as the original for Jobs that still wait for it, and does not wait again for upstreams that the original
+has met. If the workload was already retried, the command fails and names the latest retry. --name overrides this.
 
-If the workload was already retried, the command fails and names the latest retry. --name overrides this.`,
+A retry of a CronJob's Job is another attempt for the same scheduled time, and its success releases the runs that wait
+for that time. It has the old Job's template, and the command warns if the CronJob's template has changed since.
+--current-template runs the same failed part with the changed template, which must have the same completions or tasks.
+Only the newest attempt of a run can be retried, and not while the run or a repeat of an upstream run is unfinished.`,
 		Example: `  # Run the failed indexes of a Job again, and wait
   drover retry render --failed --wait
+
+  # Run the failed indexes of last night's Job with the corrected CronJob
+  drover retry transform-29538780 --failed --current-template
 
   # Print the failed items of "drover run --each", one per line
   drover retry compress --failed --list
@@ -70,6 +81,7 @@ If the workload was already retried, the command fails and names the latest retr
 	})
 	cmd.Flags().BoolVar(&failed, "failed", false, `Run only the failed part (required; "drover rerun" runs everything)`)
 	cmd.Flags().BoolVar(&o.List, "list", false, "Print the items or indexes of an Indexed Job that a retry would run, and create nothing")
+	cmd.Flags().BoolVar(&o.CurrentTemplate, "current-template", false, "Use the current Job template of the Job's CronJob")
 	parse := cmd.Args
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		if err := parse(cmd, args); err != nil {
@@ -110,6 +122,7 @@ func (o *retryOptions) command(cmd *cobra.Command) *cobra.Command {
 	flags.BoolVar(&o.Wait, "wait", false, "Wait for the new workload to finish and exit with its result")
 	flags.DurationVar(&o.Timeout, "timeout", 0, "Maximum time to wait (default: no limit)")
 	flags.BoolVar(&o.Logs, "logs", false, "Follow the logs of all pods; implies --wait")
+	flags.BoolVar(&o.IgnoreAfter, "ignore-after", false, "Start a Job of a CronJob even while an upstream run is being repeated")
 	o.Output.AddFlags(cmd)
 	return cmd
 }
@@ -126,12 +139,12 @@ func (o *retryOptions) run(ctx context.Context) error {
 	}
 	old, err := o.Ref.Kind.Open(client, namespace).Get(ctx, o.Ref.Name, metav1.GetOptions{})
 	if err != nil {
-		return cmdutil.ExplainNotFound(ctx, f, o.Ref, o.doing(), err)
+		return o.explainMissing(ctx, client, namespace, err)
 	}
 	if o.List {
 		return o.list(old)
 	}
-	created, scope, err := o.repeat(ctx, client, old)
+	created, scope, err := o.repeat(ctx, client, old.(workload.Object))
 	if err != nil {
 		return o.explain(err)
 	}
@@ -197,26 +210,92 @@ func (o *retryOptions) explain(err error) error {
 // scopeAll is the scope of a workload that repeats all the work.
 const scopeAll = "everything"
 
+// repetition is a new workload, before it is created.
+type repetition struct {
+	object workload.Object
+	done   *batchv1.JobStatus // see job.Remainder
+	scope  string             // which part of the old workload it runs
+}
+
 // repeat creates the new workload. scope describes which part of old it runs.
-func (o *retryOptions) repeat(ctx context.Context, client kubernetes.Interface, old runtime.Object) (created workload.Object, scope string, err error) {
+func (o *retryOptions) repeat(
+	ctx context.Context, client kubernetes.Interface, old workload.Object,
+) (created workload.Object, scope string, err error) {
 	if o.Failed && !o.Ref.Kind.Summarize(old).State.IsFinal() {
 		return nil, "", job.ErrNotFinished
 	}
-	if o.Failed && o.Name == "" {
-		if err := o.rejectSecondRetry(ctx, client, old.(workload.Object)); err != nil {
-			return nil, "", err
-		}
-	}
-	if err := o.rejectFailedUpstream(ctx, client, old.(workload.Object)); err != nil {
+	origin, err := o.findOrigin(ctx, client, old)
+	if err != nil {
 		return nil, "", err
 	}
+	start := func(ctx context.Context) (workload.Object, error) {
+		next, err := o.prepare(ctx, client, old, origin)
+		if err != nil {
+			return nil, err
+		}
+		if scope = next.scope; origin.hasRecord() && cronjob.HoldsAttempts(origin.observed.CronJob) {
+			next.object.SetFinalizers([]string{spec.RecordFinalizer})
+		}
+		return o.create(ctx, client, next)
+	}
+	if origin == nil || origin.due.IsZero() {
+		created, err = start(ctx)
+	} else {
+		created, err = cronjobcli.StartAttempt(ctx, o.Factory, client, old.GetNamespace(), origin.ref, start)
+	}
+	if err == nil && origin.exists() && !o.CurrentTemplate {
+		o.warnOfChangedTemplate(ctx, client, origin, old, created)
+	}
+	return created, scope, err
+}
+
+// prepare checks that old may be repeated now, and returns the new workload. origin is nil unless old belongs to a CronJob.
+func (o *retryOptions) prepare(ctx context.Context, client kubernetes.Interface, old workload.Object, origin *cronOrigin) (*repetition, error) {
+	if err := o.readCronJob(ctx, client, old.GetNamespace(), origin); err != nil {
+		return nil, err
+	}
+	if err := o.checkRun(ctx, client, old, origin); err != nil {
+		return nil, err
+	}
+	if o.Failed && o.Name == "" {
+		if err := o.rejectSecondRetry(ctx, client, old); err != nil {
+			return nil, err
+		}
+	}
+	if o.CurrentTemplate {
+		current, err := origin.withCurrentTemplate(old)
+		if err != nil {
+			err = fmt.Errorf("the current template of %s cannot continue its work: %w", origin.ref, err)
+			return nil, &cmdutil.Error{Err: err, Try: origin.advice(o.Factory)}
+		}
+		old = current
+	}
+	if err := o.rejectFailedUpstream(ctx, client, old); err != nil {
+		return nil, err
+	}
+	return o.plan(ctx, client, old)
+}
+
+// plan returns the workload that repeats old. It changes nothing.
+func (o *retryOptions) plan(ctx context.Context, client kubernetes.Interface, old workload.Object) (*repetition, error) {
 	switch old := old.(type) {
 	case *batch.Job:
-		return o.repeatVolcanoJob(ctx, client, old)
+		return o.planVolcanoJob(old)
 	case *flow.JobFlow:
-		return o.repeatFlow(ctx, client, old)
+		return o.planFlow(ctx, client, old)
 	default:
-		return o.repeatJob(ctx, client, old.(*batchv1.Job))
+		return o.planJob(old.(*batchv1.Job))
+	}
+}
+
+func (o *retryOptions) create(ctx context.Context, client kubernetes.Interface, next *repetition) (workload.Object, error) {
+	switch object := next.object.(type) {
+	case *batch.Job:
+		return object, o.createVolcano(ctx, client, "jobs", object)
+	case *flow.JobFlow:
+		return object, o.createVolcano(ctx, client, "jobflows", object)
+	default:
+		return o.createJob(ctx, client, object.(*batchv1.Job), next.done)
 	}
 }
 

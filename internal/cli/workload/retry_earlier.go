@@ -26,8 +26,10 @@ func (o *retryOptions) rejectSecondRetry(ctx context.Context, client kubernetes.
 		return fmt.Errorf("looking for earlier retries: %w", err)
 	}
 	retryOf := map[string]workload.Object{} // the newest retry, by the name of the retried workload
+	taken := map[string]bool{}
 	err = meta.EachListItem(list, func(item runtime.Object) error {
 		w := item.(workload.Object)
+		taken[w.GetName()] = true
 		if of := w.GetAnnotations()[job.RetryOfAnnotation]; retryOf[of] == nil || workload.Older(retryOf[of], w) < 0 {
 			retryOf[of] = w
 		}
@@ -50,12 +52,24 @@ func (o *retryOptions) rejectSecondRetry(ctx context.Context, client kubernetes.
 	ref, summary := workload.Ref{Kind: o.Ref.Kind, Name: latest.GetName()}, o.Ref.Kind.Summarize(latest)
 	advice := o.Factory.Line("wait %s", ref.Arg())
 	if summary.State.IsFinalFailure() {
-		advice = o.Factory.Line("retry %s --failed", ref.Arg())
+		advice = o.retryLine(ref)
+	}
+	free := ref.Name
+	for n := 1; taken[free]; n++ {
+		free = job.RepeatName(o.Ref.Name, "retry", n)
 	}
 	return &cmdutil.Error{
 		Err: fmt.Errorf("it was already retried as %s (%s)", ref.Name, summary.Status),
-		Try: []string{advice, o.Factory.Line("retry %s --failed --name NAME   # repeats the original failures anyway", o.Ref.Arg())},
+		Try: []string{advice, o.retryLine(o.Ref) + " --name " + free + "   # repeats the original failures anyway"},
 	}
+}
+
+// retryLine returns the command that retries a workload with the template that the user has asked for.
+func (o *retryOptions) retryLine(ref workload.Ref) string {
+	if o.CurrentTemplate {
+		return o.Factory.Line("retry %s --failed --current-template", ref.Arg())
+	}
+	return o.Factory.Line("retry %s --failed", ref.Arg())
 }
 
 // rejectFailedUpstream fails if an upstream of old has failed and was not retried, because the new Job would fail at once.

@@ -16,36 +16,37 @@ import (
 
 	"github.com/drover-dev/drover/internal/cli/cmdutil"
 	"github.com/drover-dev/drover/internal/core/job"
-	"github.com/drover-dev/drover/internal/query/workload"
 )
 
 // deletionTimeout limits the deletion of a Job whose setup failed.
 const deletionTimeout = 10 * time.Second
 
-func (o *retryOptions) repeatJob(ctx context.Context, client kubernetes.Interface, old *batchv1.Job) (created workload.Object, scope string, err error) {
-	r := &job.Remainder{Job: job.Rerun(old, ""), Text: scopeAll}
-	if o.Failed {
-		if r, err = job.Retry(old, ""); err != nil {
-			return nil, "", err
-		}
+func (o *retryOptions) planJob(old *batchv1.Job) (*repetition, error) {
+	if !o.Failed {
+		return &repetition{object: job.Rerun(old, ""), scope: scopeAll}, nil
 	}
-	created, err = o.createJob(ctx, client, r)
-	return created, r.Text, err
+	r, err := job.Retry(old, "")
+	if err != nil {
+		return nil, err
+	}
+	return &repetition{object: r.Job, done: r.Done, scope: r.Text}, nil
 }
 
 // createJob creates the new Job. One that starts with completed indexes is suspended until its status lists them, and is deleted if
 // that write fails.
-func (o *retryOptions) createJob(ctx context.Context, client kubernetes.Interface, r *job.Remainder) (*batchv1.Job, error) {
-	jobs := client.BatchV1().Jobs(r.Job.Namespace)
+func (o *retryOptions) createJob(
+	ctx context.Context, client kubernetes.Interface, next *batchv1.Job, done *batchv1.JobStatus,
+) (*batchv1.Job, error) {
+	jobs := client.BatchV1().Jobs(next.Namespace)
 	var created *batchv1.Job
-	err := o.createNamed(r.Job, func() (err error) {
-		created, err = createJobOnce(ctx, o.Factory, client, r.Job, metav1.CreateOptions{FieldManager: cmdutil.FieldManager})
+	err := o.createNamed(next, func() (err error) {
+		created, err = createJobOnce(ctx, o.Factory, client, next, metav1.CreateOptions{FieldManager: cmdutil.FieldManager})
 		return err
 	})
-	if err != nil || r.Done == nil {
+	if err != nil || done == nil {
 		return created, err
 	}
-	started, err := o.markDoneAndResume(ctx, client, created, r.Done)
+	started, err := o.markDoneAndResume(ctx, client, created, done)
 	if err == nil {
 		return started, nil
 	}

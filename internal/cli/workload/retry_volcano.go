@@ -24,26 +24,28 @@ import (
 	"github.com/drover-dev/drover/internal/query/workload"
 )
 
-func (o *retryOptions) repeatVolcanoJob(ctx context.Context, client kubernetes.Interface, old *batch.Job) (workload.Object, string, error) {
-	next, scope := &batch.Job{ObjectMeta: o.copyMeta(old), Spec: vcjob.Rerun(old)}, scopeAll
-	if o.Failed {
-		if next.Spec = vcjob.Retry(old); len(next.Spec.Tasks) == 0 {
-			return nil, "", job.ErrNothingFailed
-		}
-		scope = listNames("task", next.Spec.Tasks, func(t batch.TaskSpec) string { return t.Name })
+func (o *retryOptions) planVolcanoJob(old *batch.Job) (*repetition, error) {
+	next := &batch.Job{ObjectMeta: o.copyMeta(old), Spec: vcjob.Rerun(old)}
+	if !o.Failed {
+		return &repetition{object: next, scope: scopeAll}, nil
 	}
-	return next, scope, o.createVolcano(ctx, client, "jobs", next)
+	if next.Spec = vcjob.Retry(old); len(next.Spec.Tasks) == 0 {
+		return nil, job.ErrNothingFailed
+	}
+	// If old comes from a template that omits these, admission must choose them, because its defaults are configurable.
+	next.Spec.SchedulerName, next.Spec.Queue = old.Spec.SchedulerName, old.Spec.Queue
+	return &repetition{object: next, scope: listNames("task", next.Spec.Tasks, func(t batch.TaskSpec) string { return t.Name })}, nil
 }
 
-func (o *retryOptions) repeatFlow(ctx context.Context, client kubernetes.Interface, old *flow.JobFlow) (created workload.Object, scope string, err error) {
-	next, scope := &flow.JobFlow{ObjectMeta: o.copyMeta(old), Spec: old.Spec}, scopeAll
-	if o.Failed {
-		if next.Spec, err = o.remainingSteps(ctx, client, old); err != nil {
-			return nil, "", err
-		}
-		scope = listNames("step", next.Spec.Flows, func(f flow.Flow) string { return f.Name })
+func (o *retryOptions) planFlow(ctx context.Context, client kubernetes.Interface, old *flow.JobFlow) (_ *repetition, err error) {
+	next := &flow.JobFlow{ObjectMeta: o.copyMeta(old), Spec: old.Spec}
+	if !o.Failed {
+		return &repetition{object: next, scope: scopeAll}, nil
 	}
-	return next, scope, o.createVolcano(ctx, client, "jobflows", next)
+	if next.Spec, err = o.remainingSteps(ctx, client, old); err != nil {
+		return nil, err
+	}
+	return &repetition{object: next, scope: listNames("step", next.Spec.Flows, func(f flow.Flow) string { return f.Name })}, nil
 }
 
 func (o *retryOptions) remainingSteps(ctx context.Context, client kubernetes.Interface, old *flow.JobFlow) (flow.JobFlowSpec, error) {

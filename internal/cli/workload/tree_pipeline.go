@@ -35,7 +35,7 @@ func (o *treeOptions) pipelineTree(ctx context.Context, client kubernetes.Interf
 		return "", cmdutil.ExplainNotFound(ctx, f, o.Ref, "showing", err)
 	}
 	step := pipelines.Step(ref)
-	asked, err := cronjobcli.ScheduledTime(cmp.Or(o.For, "now"), step.CronJob, step.Rules, now)
+	asked, err := cronjobcli.ScheduledTime(cmp.Or(o.For, "now"), step, now)
 	if err != nil {
 		return "", cmdutil.Usagef("--for %q: %w", cmp.Or(o.For, "now"), err)
 	}

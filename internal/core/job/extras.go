@@ -44,6 +44,7 @@ var known = append([]string{
 	ItemsAnnotation, StartTimeoutFromAnnotation, OOMRetryAnnotation, AvoidFailedNodesAnnotation,
 	RetryStateAnnotation, start.StateKey, run.OfAnnotation,
 	"drover.dev/notify", "drover.dev/notify-after", // validated by the notifier
+	"drover.dev/overrides", // set by the trigger command
 }, start.Annotations()...)
 
 // Keys returns the annotations of Jobs.

@@ -34,6 +34,7 @@ func Keys() pipeline.Keys {
 	return pipeline.Keys{Owner: "Volcano Jobs", Known: append(InheritedKeys(), run.OfAnnotation,
 		"drover.dev/retry-of", "drover.dev/rerun-of", "drover.dev/respect-concurrency", // set by commands
 		"drover.dev/notify", "drover.dev/notify-after", // validated by the notifier
+		"drover.dev/overrides", // set by the trigger command
 	)}
 }
 

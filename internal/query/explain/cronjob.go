@@ -103,17 +103,13 @@ func cronJobText(o cronjob.Observed, runs []CronRun, warnings []corev1.Event) st
 			line("run", "%s %s; %s", at(run.Start), run.Name, strings.TrimSuffix(run.State+"; "+run.Cause, "; "))
 		}
 	}
+	step := graph.NewStep(c, o.Rules, o.Children)
 	for _, t := range history[max(0, len(history)-cronRecentRuns):] {
 		when := at(t.Due)
 		if t.Count > 1 {
 			when += fmt.Sprintf(" and %d more", t.Count-1)
 		}
-		why := view.Why(t)
-		if i := slices.IndexFunc(runs, func(run CronRun) bool { return run.Name == t.Job(c.Name) && run.Cause != "" }); i >= 0 {
-			why = runs[i].Cause
-		}
-		parts := slices.DeleteFunc([]string{Outcome(t), t.Job(c.Name), string(t.Result), why}, func(s string) bool { return s == "" })
-		line("run", "%s %s", when, strings.Join(parts, "; "))
+		line("run", "%s %s", when, describeRun(step, t, runs))
 	}
 	if !summary.LastSuccess.IsZero() {
 		line("succeeded", "last at %s", at(summary.LastSuccess))
@@ -122,7 +118,7 @@ func cronJobText(o cronjob.Observed, runs []CronRun, warnings []corev1.Event) st
 		line("failed", "last at %s", at(summary.LastFailure))
 	}
 	if offset := o.Rules.Offset; o.Steps != nil && summary.NextRun.After(o.Now) {
-		if summary.NextRun = view.FirstNotSkipped(graph.NewStep(c, o.Rules, nil), summary.NextRun.Add(-offset), o.Steps); !summary.NextRun.IsZero() {
+		if summary.NextRun = view.FirstNotSkipped(step, summary.NextRun.Add(-offset), o.Steps); !summary.NextRun.IsZero() {
 			summary.NextRun = summary.NextRun.Add(offset)
 		}
 	}
@@ -155,6 +151,31 @@ func cronJobText(o cronjob.Observed, runs []CronRun, warnings []corev1.Event) st
 		line("event", "%s %s: %s", at(e.LastTimestamp.Time), e.Reason, e.Message)
 	}
 	return b.String()
+}
+
+// describeRun describes an entry of the run history. If its time has been attempted again, the newest attempt decides.
+func describeRun(step *graph.Step, t record.Tick, runs []CronRun) string {
+	outcome, job, result, why := Outcome(t), t.Job(step.Ref.Name), t.Result, view.Why(t)
+	run, attempts := step.Run(t.Due), step.Attempts(t.Due)
+	switch n := len(attempts); {
+	case t.Count > 1:
+		repaired := slices.DeleteFunc(step.AttemptTimes(), func(due time.Time) bool { return due.Before(t.Due) || due.After(t.Through) })
+		if len(repaired) > 0 {
+			why += fmt.Sprintf("; %d of them started later", len(repaired))
+		}
+	case run.Backfill != "":
+		outcome, job, result, why = string(run.State), "", "", "requested by "+run.Backfill
+	case n > 0 && run.Job != "" && run.Job != job:
+		a := attempts[n-1]
+		outcome, job, result, why = fmt.Sprintf("attempt %d, by %s", n, a.Starter), a.Job, a.Result, ""
+	case t.Inferred && result == spec.Complete && run.State != record.RunSucceeded:
+		result = spec.Unknown // a manual Job may have set the status that it was inferred from
+	}
+	if i := slices.IndexFunc(runs, func(run CronRun) bool { return run.Name == job && run.Cause != "" }); i >= 0 {
+		why = runs[i].Cause
+	}
+	parts := []string{outcome, job, string(result), why}
+	return strings.Join(slices.DeleteFunc(parts, func(s string) bool { return s == "" }), "; ")
 }
 
 // Outcome returns the outcome of a scheduled time, for a line that also has its cause.

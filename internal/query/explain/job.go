@@ -139,7 +139,7 @@ func addFailedItems(b *Report, j *batchv1.Job) {
 			return
 		}
 		if shown == maxItems {
-			b.Line("item", "and %d more; drover retry %s --failed --list prints all", failed.Len()-shown, j.Name)
+			b.Line("item", "and %d more; to print all: drover -n %s retry %s --failed --list", failed.Len()-shown, j.Namespace, j.Name)
 			return
 		}
 		b.Line("item", "index %d failed: %.200q", index, item)

@@ -5,6 +5,7 @@ package workload
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -41,11 +42,6 @@ func cronJobKind() *Kind {
 			Jobs: "job", Options: cronjob.DefaultOptions(),
 			Facts: func(o runtime.Object) *spec.CronJob { return spec.FromBatch(o.(*batchv1.CronJob)) },
 			Child: func(o runtime.Object) spec.Child { return spec.ChildFromBatch(o.(*batchv1.Job)) },
-			Start: func(ctx context.Context, client kubernetes.Interface, o runtime.Object, s spec.Start, opts metav1.CreateOptions) error {
-				j := spec.JobFor(o.(*batchv1.CronJob), s)
-				_, err := client.BatchV1().Jobs(j.Namespace).Create(ctx, j, opts)
-				return err
-			},
 		},
 		Open: func(client kubernetes.Interface, namespace string) Client {
 			return Adapt(client.BatchV1().CronJobs(namespace))
@@ -59,13 +55,17 @@ type Cron struct {
 	Options cronjob.Options
 	Facts   func(cron runtime.Object) *spec.CronJob
 	Child   func(job runtime.Object) spec.Child
-	// Start creates the Job for a start.
-	Start func(ctx context.Context, client kubernetes.Interface, cron runtime.Object, s spec.Start, opts metav1.CreateOptions) error
 }
 
 // Observe reads a CronJob, its Jobs, its CronJobHistory and its Backfills as the input of a decision, without a controller's
 // memory. now must be in the time zone of schedules that set none.
 func Observe(ctx context.Context, client kubernetes.Interface, namespace string, ref Ref, now time.Time) (cronjob.Observed, runtime.Object, error) {
+	return observe(ctx, client, namespace, ref, now, false)
+}
+
+func observe(
+	ctx context.Context, client kubernetes.Interface, namespace string, ref Ref, now time.Time, withRepeats bool,
+) (cronjob.Observed, runtime.Object, error) {
 	kind := ref.Kind.Cron
 	cron, err := ref.Kind.Open(client, namespace).Get(ctx, ref.Name, metav1.GetOptions{})
 	if err != nil {
@@ -82,6 +82,8 @@ func Observe(ctx context.Context, client kubernetes.Interface, namespace string,
 	o := cronjob.Observed{CronJob: facts, Rules: cronjob.Read(facts, time.LoadLocation, now.Location()), Now: now, Options: kind.Options}
 	err = meta.EachListItem(jobs, func(job runtime.Object) error {
 		if metav1.IsControlledBy(job.(metav1.Object), cron.(metav1.Object)) {
+			o.Children = append(o.Children, kind.Child(job))
+		} else if withRepeats && isRepeatOf(job, ref) {
 			o.Children = append(o.Children, kind.Child(job))
 		}
 		return nil
@@ -107,7 +109,7 @@ func summarizeCron(r run.Summary, suspended bool, containers []corev1.Container)
 }
 
 // CronJobCells returns the Columns of either kind of CronJob. now is in the controllers' time zone. steps is called only if c has
-// upstreams or its last run has failed, and may know no CronJob.
+// upstreams or repairs, or its last run has failed, and may know no CronJob.
 func CronJobCells(c *spec.CronJob, now time.Time, steps graph.Steps) []string {
 	zone := ""
 	if c.Spec.TimeZone != nil {
@@ -122,28 +124,35 @@ func CronJobCells(c *spec.CronJob, now time.Time, steps graph.Steps) []string {
 	}
 }
 
-// lastResult returns the result of the last scheduled time that started a Job. A retry of a failed Job decides it.
+// runResults has the RESULT of a run that has had an attempt.
+var runResults = map[record.RunState]string{
+	record.RunSucceeded: string(spec.Complete), record.RunFailed: string(spec.Failed), record.RunUnknown: string(spec.Unknown),
+	record.RunRunning: "Running", record.RunWaiting: "Waiting", record.RunSkipped: "Skipped",
+}
+
+// lastResult returns the result of the last time in the run history that has had a Job. Its newest attempt decides.
 func lastResult(c *spec.CronJob, steps graph.Steps) string {
-	ledger, err := record.DecodeLedger(record.Stored(c), c.UID)
-	if err != nil {
-		return ""
-	}
-	for i := len(ledger.Ticks) - 1; i >= 0; i-- {
-		t := ledger.Ticks[i]
-		if t.Outcome != record.Started {
-			continue
+	ledger := record.Load(c)
+	for _, t := range slices.Backward(ledger.Ticks) {
+		// Reading the Jobs costs requests, so a CronJob that has neither failed nor been repaired goes by its history alone.
+		var step *graph.Step
+		if ledger.Results.Kept || t.Result == spec.Failed {
+			step = steps(c.Ref())
 		}
-		if t.Result == spec.Failed && steps(c.Ref()) != nil {
-			if state := steps(c.Ref()).StateAt(t.Due); state == record.RunSucceeded {
-				t.Result = spec.Complete
-			} else if state == record.RunRunning {
-				t.Result = spec.Running
+		if step != nil && len(step.Attempts(t.Through)) > 0 {
+			if run := step.Run(t.Through); run.State != record.RunUnknown || run.Tick.Outcome != record.Started {
+				return runResults[run.State]
 			}
 		}
-		if t.Result == spec.Running {
-			return "Running"
+		switch {
+		case t.Outcome != record.Started:
+		case t.Result == spec.Running:
+			return runResults[record.RunRunning]
+		case t.Inferred && t.Result == spec.Complete: // a manual Job may have set the status that it was inferred from
+			return runResults[record.RunUnknown]
+		default:
+			return string(t.Result)
 		}
-		return string(t.Result)
 	}
 	return ""
 }

@@ -21,8 +21,9 @@ import (
 // AttachResources reads the CronJobHistory and the Backfills of c. A cluster without their CRDs has none. A missing permission
 // is recorded in c.Unreadable.
 func AttachResources(ctx context.Context, client kubernetes.Interface, c *spec.CronJob) error {
-	history, historyErr := droverclient.Histories(client).Get(ctx, c.Namespace, c.HistoryName())
+	// The history comes last, because the controller stores a result there before it ends the Backfill or prunes the Job.
 	backfills, _, backfillErr := droverclient.Backfills(client).List(ctx, c.Namespace, metav1.ListOptions{})
+	history, historyErr := droverclient.Histories(client).Get(ctx, c.Namespace, c.HistoryName())
 	for _, err := range []error{historyErr, backfillErr} {
 		switch {
 		case apierrors.IsForbidden(err):

@@ -41,44 +41,47 @@ func LoadPipelines(ctx context.Context, client kubernetes.Interface, namespace s
 // LoadSteps returns the steps of LoadPipelines. Volcano CronJobs that the user may not list are left out, unless a batch/v1 CronJob
 // depends on one.
 func LoadSteps(ctx context.Context, client kubernetes.Interface, namespace string, now time.Time) ([]*graph.Step, error) {
-	histories := ListHistories(ctx, client, namespace)
-	backfills, _, err := droverclient.Backfills(client).List(ctx, namespace, metav1.ListOptions{})
-	if err != nil && !droverclient.IsUnavailable(err) {
-		return nil, fmt.Errorf("listing backfills: %w", err)
-	}
-	var steps []*graph.Step
+	var all []*spec.CronJob
+	jobs := map[*spec.CronJob][]spec.Child{}
 	for _, kind := range []*Kind{Lookup(pipeline.KindCronJob), Lookup(pipeline.KindVolcanoCronJob)} {
 		crons, err := listItems(ctx, client, namespace, kind)
-		if apierrors.IsForbidden(err) && kind.Name == pipeline.KindVolcanoCronJob && !dependsOnKind(steps, kind.Name) || err == nil && len(crons) == 0 {
+		isOptional := kind.Name == pipeline.KindVolcanoCronJob && apierrors.IsForbidden(err) && !dependsOnKind(all, kind.Name, now)
+		if isOptional || err == nil && len(crons) == 0 {
 			continue
 		}
 		if err != nil {
 			return nil, err
 		}
-		jobs, err := listRuns(ctx, client, namespace, kind)
+		runs, err := listRuns(ctx, client, namespace, kind)
 		if err != nil {
 			return nil, err
 		}
 		for _, cron := range crons {
 			c := kind.Cron.Facts(cron)
-			c.Attach(histories[namespace+"/"+c.HistoryName()], backfills)
-			steps = append(steps, graph.NewStep(c, cronjob.Read(c, time.LoadLocation, now.Location()), jobs.of(c)))
+			all, jobs[c] = append(all, c), runs.of(c)
 		}
+	}
+	// The controller stores a result in the history before it ends the Backfill or prunes the Job. If the history were read first, an
+	// attempt could be missing from all three.
+	backfills, _, err := droverclient.Backfills(client).List(ctx, namespace, metav1.ListOptions{})
+	if err != nil && !droverclient.IsUnavailable(err) {
+		return nil, fmt.Errorf("listing backfills: %w", err)
+	}
+	histories := ListHistories(ctx, client, namespace)
+	var steps []*graph.Step
+	for _, c := range all {
+		c.Attach(histories[namespace+"/"+c.HistoryName()], backfills)
+		steps = append(steps, graph.NewStep(c, cronjob.Read(c, time.LoadLocation, now.Location()), jobs[c]))
 	}
 	return steps, nil
 }
 
 // ObservePipeline is Observe with the retries of the CronJob's Jobs and, if it has upstreams, the other CronJobs of its namespace.
 func ObservePipeline(ctx context.Context, client kubernetes.Interface, namespace string, ref Ref, now time.Time) (cronjob.Observed, runtime.Object, error) {
-	o, cron, err := Observe(ctx, client, namespace, ref, now)
+	o, cron, err := observe(ctx, client, namespace, ref, now, true)
 	if err != nil {
 		return o, nil, err
 	}
-	jobs, err := listRuns(ctx, client, namespace, ref.Kind)
-	if err != nil {
-		return o, nil, err
-	}
-	o.Children = append(o.Children, jobs[runsKey{name: ref.Name}]...)
 	if _, dependent := o.CronJob.Annotations[pipeline.AfterAnnotation]; dependent {
 		p, err := LoadPipelines(ctx, client, namespace, now)
 		if err != nil {
@@ -89,9 +92,9 @@ func ObservePipeline(ctx context.Context, client kubernetes.Interface, namespace
 	return o, cron, nil
 }
 
-func dependsOnKind(steps []*graph.Step, kind string) bool {
-	for _, s := range steps {
-		for _, d := range s.After {
+func dependsOnKind(crons []*spec.CronJob, kind string, now time.Time) bool {
+	for _, c := range crons {
+		for _, d := range cronjob.Read(c, time.LoadLocation, now.Location()).After {
 			if d.Kind == kind {
 				return true
 			}

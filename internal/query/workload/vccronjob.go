@@ -3,10 +3,8 @@
 package workload
 
 import (
-	"context"
 	"fmt"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/kubernetes"
 
@@ -32,10 +30,6 @@ func vcCronJobKind() *Kind {
 			Jobs: VCJob, Options: cronjob.VolcanoOptions(),
 			Facts: func(o runtime.Object) *spec.CronJob { return spec.FromVolcano(o.(*batch.CronJob)) },
 			Child: func(o runtime.Object) spec.Child { return spec.ChildFromVolcano(o.(*batch.Job)) },
-			Start: func(ctx context.Context, client kubernetes.Interface, o runtime.Object, s spec.Start, _ metav1.CreateOptions) error {
-				j := spec.VolcanoJobFor(o.(*batch.CronJob), s)
-				return CreateVolcano(ctx, client, batch.GroupVersion, "jobs", j.Namespace, j)
-			},
 		},
 		Open: func(client kubernetes.Interface, namespace string) Client {
 			return openVolcano(client, batch.GroupVersion, "cronjobs", namespace, func() *batch.CronJob { return &batch.CronJob{} }, func() *batch.CronJobList { return &batch.CronJobList{} })

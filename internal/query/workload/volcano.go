@@ -35,11 +35,16 @@ func jsonRequest(r *rest.Request, version schema.GroupVersion, resource, namespa
 
 // CreateVolcano creates a Volcano object, whose apiVersion and kind must be set, and decodes the response into it.
 func CreateVolcano(ctx context.Context, client kubernetes.Interface, version schema.GroupVersion, resource, namespace string, o runtime.Object) error {
+	return create(ctx, jsonRequest(client.Discovery().RESTClient().Post(), version, resource, namespace), o)
+}
+
+// create sends o in a POST request, and decodes the response into it.
+func create(ctx context.Context, request *rest.Request, o runtime.Object) error {
 	body, err := json.Marshal(o)
 	if err != nil {
 		return fmt.Errorf("encoding the object: %w", err)
 	}
-	result := jsonRequest(client.Discovery().RESTClient().Post(), version, resource, namespace).Param("fieldManager", fieldManager).Body(body).Do(ctx)
+	result := request.Param("fieldManager", fieldManager).Body(body).Do(ctx)
 	if err := result.Error(); err != nil { // unlike the error of Raw, it carries the message of the API server
 		return err
 	}

@@ -209,6 +209,17 @@ func TestAWaitingRunKeepsItsTimeThroughAScheduleEdit(t *testing.T) {
 	}
 }
 
+func TestBackfilledDatesKeepTheirTimeThroughAScheduleEdit(t *testing.T) {
+	w := newNightlyWorld(t)
+	w.mustBackfill("extract", night(0), night(1), backfill.Request{MaxParallel: 2})
+	w.finish("extract", night(0), batchv1.JobComplete)
+	w.finish("extract", night(1), batchv1.JobComplete)
+	w.cluster.EditCronJob("default", "extract", func(c *batchv1.CronJob) { c.Spec.Schedule = "0 1 * * *" })
+	w.pass(time.Minute)
+	w.mustBackfill("extract", night(-1).Add(-2*time.Hour), night(1).Add(time.Hour), backfill.Request{MaxParallel: 3})
+	same(t, "active runs", []string{"extract 02-27 01:00"}, w.active())
+}
+
 func TestRecreatedStepsKeepTheirNight(t *testing.T) {
 	w, due := newCronWorld(t, Config{}), night(2)
 	recreated := []*batchv1.CronJob{nightly("extract"), nightly("report", after("cronjob/slow"))}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/drover-dev/drover/internal/core/cronjob/backfill"
 	"github.com/drover-dev/drover/internal/core/cronjob/record"
 	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/core/schedule"
@@ -36,7 +37,29 @@ func (s *Step) earlierSchedules() (past []period) {
 		}
 		past = append(past, p)
 	}
+	if len(past) > 0 {
+		past[0].from = s.firstUse(past[0])
+	}
 	return past
+}
+
+// firstUse returns the start of the first date that has runs of the first schedule. Without that whole date, or the earlier ones that
+// were backfilled, moving a step from 06:00 to 05:00 would give each of them a second time that has never run.
+func (s *Step) firstUse(first period) time.Time {
+	used := first.from
+	for _, r := range backfill.Records(s.CronJob) {
+		if r.Started == nil {
+			continue
+		}
+		if due := r.Started.From.Time; due.Before(used) && spec.LatestIn(first.schedule, due).Equal(due) {
+			used = due
+		}
+	}
+	if used.Equal(first.from) && !spec.LatestIn(first.schedule, first.until).After(used) {
+		return used // it was corrected before its first run
+	}
+	start, _ := spec.DayOf(used.In(s.Rules.LocalZone()))
+	return start.Add(-time.Second)
 }
 
 // Latest returns the latest scheduled time at or before t, or the zero time. s may be nil.

@@ -188,6 +188,9 @@ func describeRun(g *graph.Graph, ref pipeline.Ref, due time.Time) StepRun {
 	switch {
 	case r.Job == "" && unexplained && g.IsSkipped(s, due):
 		run.State, run.Outcome = record.RunSkipped, record.Tick{Outcome: record.SkippedCalendar}.String()
+	case r.Job == "" && r.State == record.RunUnknown && v.Cause != nil && v.Cause.Reason == record.CauseClock:
+		// It has no entry, as before the CronJob was created, but a backfill leaves it out for this cause.
+		run.State, run.Outcome, run.Cause = record.RunSkipped, record.Tick{Outcome: record.SkippedDependency}.String(), v.Cause
 	case r.State == record.RunWaiting && v.Cause != nil:
 		run.Outcome, run.Cause = record.WaitingForDependency, v.Cause
 	case r.Tick.Outcome == record.SkippedDependency:

@@ -220,6 +220,21 @@ func TestBackfilledDatesKeepTheirTimeThroughAScheduleEdit(t *testing.T) {
 	same(t, "active runs", []string{"extract 02-27 01:00"}, w.active())
 }
 
+func TestABackfillOfAPipelineContinuesThroughAScheduleEdit(t *testing.T) {
+	w := newNightlyWorld(t)
+	w.cluster.SubmitCronJob(nightly("report", after("cronjob/load")))
+	w.mustBackfill("report", night(0), night(1), backfill.Request{WithUpstream: true})
+	steps := []string{"extract", "load", "report"}
+	for _, step := range steps {
+		w.cluster.EditCronJob("default", step, func(c *batchv1.CronJob) { c.Spec.Schedule = "0 1 * * *" })
+	}
+	for _, step := range steps {
+		w.finish(step, night(0), batchv1.JobComplete)
+		w.finish(step, night(1), batchv1.JobComplete)
+	}
+	same(t, "phases", []string{"Succeeded", "Succeeded", "Succeeded"}, w.phases())
+}
+
 func TestRecreatedStepsKeepTheirNight(t *testing.T) {
 	w, due := newCronWorld(t, Config{}), night(2)
 	recreated := []*batchv1.CronJob{nightly("extract"), nightly("report", after("cronjob/slow"))}

@@ -47,12 +47,19 @@ func (s *Step) earlierSchedules() (past []period) {
 // were backfilled, moving a step from 06:00 to 05:00 would give each of them a second time that has never run.
 func (s *Step) firstUse(first period) time.Time {
 	used := first.from
-	for _, r := range backfill.Records(s.CronJob) {
-		if r.Started == nil {
-			continue
-		}
-		if due := r.Started.From.Time; due.Before(used) && spec.LatestIn(first.schedule, due).Equal(due) {
+	use := func(due time.Time) {
+		if due.Before(used) && spec.LatestIn(first.schedule, due).Equal(due) {
 			used = due
+		}
+	}
+	for _, r := range backfill.Records(s.CronJob) {
+		if r.Started != nil {
+			use(r.Started.From.Time)
+		}
+	}
+	for i := range s.requests { // a step that waits for its upstream has not started any yet
+		if pending := s.requests[i].progress.Pending; len(pending) > 0 {
+			use(pending[0])
 		}
 	}
 	if used.Equal(first.from) && !spec.LatestIn(first.schedule, first.until).After(used) {

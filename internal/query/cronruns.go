@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/drover-dev/drover/internal/archive"
+	"github.com/drover-dev/drover/internal/core/cronjob/record"
 	"github.com/drover-dev/drover/internal/query/workload"
 )
 
@@ -58,6 +59,22 @@ func (s *Source) CronAttempts(ctx context.Context, cron Ref, limit int, known []
 	sortRuns(runs)
 	s.addResults(ctx, runs, live)
 	return runs, more, err
+}
+
+// recordedRepeats returns the names of the newest retries and reruns in the record of a CronJob, as far as that can be read.
+func (s *Source) recordedRepeats(ctx context.Context, cron *Workload) (names []string) {
+	c := workload.Lookup(cron.Kind).Cron.Facts(cron.Object)
+	if workload.AttachResources(ctx, s.Client, c) != nil {
+		return nil
+	}
+	attempts := record.Load(c).Attempts
+	slices.SortStableFunc(attempts, func(a, b record.Attempt) int { return b.Created.Compare(a.Created) })
+	for _, a := range attempts[:min(len(attempts), recentInList)] {
+		if a.Starter == record.ByRetry || a.Starter == record.ByRerun {
+			names = append(names, a.Job)
+		}
+	}
+	return names
 }
 
 // liveCronJobs returns the Jobs of a CronJob, with their retries and reruns, by UID.

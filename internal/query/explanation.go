@@ -234,7 +234,7 @@ func (s *Source) explainFlow(ctx context.Context, r *explain.Report, w *Workload
 // explainCron explains a CronJob. It returns the Job that its waiting runs are blocked by, a run in trouble, and the last finished run.
 func (s *Source) explainCron(ctx context.Context, r *explain.Report, w *Workload) (related []Ref, err error) {
 	tolerant, _ := CollectWarnings(ctx) // storageProblems reports the archive's
-	runs, _, runsErr := s.CronAttempts(tolerant, w.Ref, recentInList, nil)
+	runs, _, runsErr := s.CronAttempts(tolerant, w.Ref, recentInList, s.recordedRepeats(ctx, w))
 	var recent []explain.CronRun
 	for _, run := range runs {
 		recent = append(recent, explain.CronRun{

@@ -60,7 +60,7 @@ func runBackfill(ctx context.Context, o *backfillOptions) error {
 		err = r.start(ctx)
 	}
 	if err == nil && !o.Start {
-		err = r.report(ctx, o.Ref)
+		_, err = r.report(ctx, o.Ref)
 	} else if err == nil && o.Wait {
 		err = r.await(ctx)
 	}
@@ -172,7 +172,10 @@ func (r *backfillRun) await(ctx context.Context) (err error) {
 	for _, p := range r.plans {
 		var own error
 		if !p.backfill.Done() {
-			own = r.report(ctx, p.ref)
+			var final backfill.State
+			if final, own = r.report(ctx, p.ref); own == nil {
+				p.joinLeftOut(&final)
+			}
 		}
 		err = cmp.Or(own, r.awaitSkipped(ctx, p), err)
 	}
@@ -292,7 +295,7 @@ func (r *backfillRun) poll(ctx context.Context, ref workload.Ref, b backfill.Sta
 }
 
 // report prints the progress and the failed times, after waiting if that was requested.
-func (r *backfillRun) report(ctx context.Context, ref workload.Ref) error {
+func (r *backfillRun) report(ctx context.Context, ref workload.Ref) (backfill.State, error) {
 	b, err := r.latest(ctx, ref)
 	for err == nil && r.Wait && !b.Done() {
 		err = wait.PollUntilContextCancel(ctx, pollPeriod, false, func(ctx context.Context) (bool, error) {
@@ -308,7 +311,7 @@ func (r *backfillRun) report(ctx context.Context, ref workload.Ref) error {
 		}
 	}
 	if err != nil {
-		return err
+		return b, err
 	}
 	out := r.Factory.Streams.Out
 	fmt.Fprintf(out, "%s backfill %d: %s\n", ref, b.ID, b.Progress())
@@ -328,13 +331,13 @@ func (r *backfillRun) report(ctx context.Context, ref workload.Ref) error {
 		fmt.Fprintf(out, "  %s  %s  %s\n", result, due.Format(time.RFC3339), job)
 	}
 	if !r.Wait || len(b.Failed) == 0 {
-		return nil
+		return b, nil
 	}
 	problem := &cmdutil.Error{Err: fmt.Errorf("%s failed", english.Plural(b.FailedRuns(), "run", "")), Try: r.repairAdvice(ctx, ref, &b)}
 	if b.FailedRuns() == 0 {
 		problem.Err = fmt.Errorf("the result of %s is unknown; check the output before you repeat one", english.Plural(len(b.Failed), "run", ""))
 	}
-	return problem
+	return b, problem
 }
 
 // repairAdvice returns the commands that repeat the unsuccessful runs of b, as far as they have not been repaired since.

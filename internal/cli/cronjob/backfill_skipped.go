@@ -57,6 +57,9 @@ func (r *backfillRun) reportSkips(p *plannedBackfill) {
 	for _, why := range slices.Sorted(maps.Keys(joined)) {
 		f.Printf("Joined %s of %s (%s): %s. A run has one attempt at a time.\n", countTimes(joined[why]), p.ref, why, listTimes(p, joined[why]))
 	}
+	if times := skipped[cronjob.SkipClockChange]; len(times) > 0 {
+		f.Printf("Warning: %s has no input for %s; set %s: once on its upstreams\n", p.ref, listTimes(p, times), spec.AnnotationDST)
+	}
 	if len(failed) > 0 {
 		f.Printf("Warning: the last attempt failed for %s; --failed repeats such times\n", listTimes(p, failed))
 	}
@@ -136,6 +139,14 @@ func listTimes(p *plannedBackfill, times record.Times) string {
 		texts = append(texts, fmt.Sprintf("and %d more", len(times)-maxListedTimes))
 	}
 	return strings.Join(texts, ", ")
+}
+
+// joinLeftOut joins the times that the command has requested and the controller has left out, because another attempt came first.
+func (p *plannedBackfill) joinLeftOut(final *backfill.State) {
+	if final.Name == "" || final.Canceled > 0 || final.StartedRuns() >= len(p.backfill.Pending) {
+		return
+	}
+	p.joined = append(p.joined, slices.DeleteFunc(slices.Clone(p.backfill.Pending), final.Launched.Has)...).Sorted()
 }
 
 // awaitSkipped waits for the runs that p has joined, and prints their results. It fails unless they succeed, and if p has left out a run

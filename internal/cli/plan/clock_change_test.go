@@ -32,7 +32,8 @@ func clockChangeNotes(c *batchv1.CronJob) []string {
 
 func TestPlanWarnsOfRunsThatAClockChangeSkipsOrRepeats(t *testing.T) {
 	const fix = " a run of this pipeline step; set the annotation drover.dev/dst: once on every step"
-	const spring, autumn = "the clock change of 2026-03-29 in Europe/Berlin skips" + fix, "the clock change of 2026-10-25 in Europe/Berlin repeats" + fix
+	const spring = "the clock change of 2026-03-29 in Europe/Berlin skips" + fix
+	const autumn = "the clock change of 2026-10-25 in Europe/Berlin repeats" + fix
 	cases := map[string]struct {
 		schedule, zone, dst string
 		want                []string

@@ -24,6 +24,7 @@ import (
 	batchclient "k8s.io/client-go/kubernetes/typed/batch/v1"
 	k8stesting "k8s.io/client-go/testing"
 
+	"github.com/drover-dev/drover/internal/apis/drover/v1alpha1"
 	. "github.com/drover-dev/drover/internal/cli/clitest"
 	cronjobcli "github.com/drover-dev/drover/internal/cli/cronjob"
 	"github.com/drover-dev/drover/internal/core/cronjob/record"
@@ -233,6 +234,21 @@ func TestBackfillWaitsForTheRunThatItJoins(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestBackfillDoesNotReportSuccessForATimeThatTheControllerLeftOut(t *testing.T) {
+	onRepairDay(t, func(t *testing.T) {
+		c := newRepairCluster()
+		time.AfterFunc(time.Second, func() {
+			b := c.Backfills.All()[0]
+			b.Status = v1alpha1.BackfillStatus{Phase: v1alpha1.BackfillSkipped, ID: 1, CronJobUID: "uid-a", Skipped: 1}
+			c.Backfills.Put(b)
+		})
+		output, err := c.run(t.Context(), "backfill a --failed --dates 2000-01-03 --wait")
+		if err == nil || !strings.Contains(output, "run of 2000-01-03T02:00:00Z: failed") {
+			t.Errorf("want the failure of the run:\n%s", output)
+		}
+	})
 }
 
 func TestATriggerTakesTheNameOfTheRunThatTheScheduleCanStillStart(t *testing.T) {

@@ -250,7 +250,9 @@ func (o *retryOptions) repeat(
 }
 
 // prepare checks that old may be repeated now, and returns the new workload. origin is nil unless old belongs to a CronJob.
-func (o *retryOptions) prepare(ctx context.Context, client kubernetes.Interface, old workload.Object, origin *cronOrigin) (*repetition, error) {
+func (o *retryOptions) prepare(
+	ctx context.Context, client kubernetes.Interface, old workload.Object, origin *cronOrigin,
+) (*repetition, error) {
 	if err := o.readCronJob(ctx, client, old.GetNamespace(), origin); err != nil {
 		return nil, err
 	}

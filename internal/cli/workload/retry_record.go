@@ -56,7 +56,10 @@ func (o *retryOptions) checkNewest(old workload.Object, origin *cronOrigin, step
 		return nil
 	}
 	newest := later[len(later)-1]
-	problem := &cmdutil.Error{Err: fmt.Errorf("its run has a later attempt, %s (%s)", newest.Job, newest.State()), Try: origin.advice(o.Factory)}
+	problem := &cmdutil.Error{
+		Err: fmt.Errorf("its run has a later attempt, %s (%s)", newest.Job, newest.State()),
+		Try: origin.advice(o.Factory),
+	}
 	if slices.ContainsFunc(step.Jobs(), func(j spec.Child) bool { return j.Name == newest.Job && j.Result == spec.Failed }) {
 		problem.Try = []string{o.retryLine(workload.Ref{Kind: o.Ref.Kind, Name: newest.Job})}
 	}

@@ -188,7 +188,8 @@ func TestExplainNamesTheFirstFailedItems(t *testing.T) {
 		j.Status.FailedIndexes = new("1-12")
 	})
 	text := explain.JobText(explain.JobView{Job: j, Now: noon})
-	if !strings.Contains(text, `index 10 failed: "a \x1b.csv"`+"\n  item      and 2 more; to print all: drover -n "+j.Namespace+" retry j --failed --list\n") || strings.Count(text, " failed: ") != 10 {
+	more := "\n  item      and 2 more; to print all: drover -n " + j.Namespace + " retry j --failed --list\n"
+	if !strings.Contains(text, `index 10 failed: "a \x1b.csv"`+more) || strings.Count(text, " failed: ") != 10 {
 		t.Errorf("want ten items and a count of the rest:\n%s", text)
 	}
 }

@@ -14,7 +14,7 @@ import (
 )
 
 // This file finds a step's scheduled times. A run keeps its time through an edit: if extract moves from 02:00 to 01:00 while it runs,
-// tonight's load still needs the run of 02:00. Before the first recorded schedule, the current one applies, so that a new CronJob can
+// tonight's load still needs the run of 02:00. Before the first run, the current schedule applies, so that a new CronJob can
 // be backfilled.
 
 // period is a schedule that is no longer in effect. It has the times after from, through until.
@@ -44,7 +44,7 @@ func (s *Step) earlierSchedules() (past []period) {
 }
 
 // firstUse returns the start of the first date that has runs of the first schedule. Without that whole date, or the earlier ones that
-// were backfilled, moving a step from 06:00 to 05:00 would give each of them a second time that has never run.
+// a user has run, moving a step from 06:00 to 05:00 would give each of them a second time that has never run.
 func (s *Step) firstUse(first period) time.Time {
 	used := first.from
 	use := func(due time.Time) {
@@ -56,6 +56,9 @@ func (s *Step) firstUse(first period) time.Time {
 		if r.Started != nil {
 			use(r.Started.From.Time)
 		}
+	}
+	for _, a := range s.Ledger.Attempts {
+		use(a.Due)
 	}
 	for i := range s.requests { // a step that waits for its upstream has not started any yet
 		if pending := s.requests[i].progress.Pending; len(pending) > 0 {

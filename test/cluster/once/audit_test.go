@@ -21,6 +21,9 @@ const (
 	builtInAccount = "cronjob-controller"
 )
 
+// adminUser is the user of the kubeconfig.
+const adminUser = "admin"
+
 // write is an entry of the API server's audit log.
 type write struct {
 	Verb           string

@@ -105,6 +105,11 @@ func (v *verdict) checkRepeats(due time.Time, attempts []attempt) {
 // checkPause checks that the schedule started nothing during a pause.
 func (v *verdict) checkPause(a attempt) {
 	created := v.create(a).At
+	// "trigger --for" takes the regular Job's name while the schedule can still start that time.
+	triggered := func(r request) bool { return r.command == "trigger" && r.at.Before(created) }
+	if v.create(a).by() == adminUser && slices.ContainsFunc(v.requests[a.due], triggered) {
+		return
+	}
 	// After a restart of the API server, watches reconnect with a backoff of up to a minute.
 	if !a.scheduled() || v.soak.restarts.overlap(created.Add(-time.Minute), created) {
 		return

@@ -30,6 +30,32 @@ import (
 // volcanoScheduler is the default schedulerName of Volcano Jobs.
 const volcanoScheduler = "volcano"
 
+// volcanoProfile returns the profile for Volcano Jobs, which docs/volcano-queues.md recommends for other clusters.
+func volcanoProfile(defaults *schedulerconfig.KubeSchedulerProfile) schedulerconfig.KubeSchedulerProfile {
+	profile := *defaults.DeepCopy()
+	profile.SchedulerName = volcanoScheduler
+	// Preempting single pods would break gangs. The gang controller preempts whole gangs for queues that opt in.
+	profile.Plugins.MultiPoint.Enabled = slices.DeleteFunc(profile.Plugins.MultiPoint.Enabled, func(p schedulerconfig.Plugin) bool {
+		return p.Name == "DefaultPreemption" || p.Name == "NodeResourcesBalancedAllocation"
+	})
+	// Pods are packed, because four small Jobs that are spread keep four nodes from a large one.
+	for _, plugin := range profile.PluginConfig {
+		switch args := plugin.Args.(type) {
+		case *schedulerconfig.NodeResourcesFitArgs:
+			args.ScoringStrategy = &schedulerconfig.ScoringStrategy{Type: schedulerconfig.MostAllocated, Resources: []schedulerconfig.ResourceSpec{
+				{Name: "cpu", Weight: 1},
+				{Name: "memory", Weight: 1},
+				{Name: "nvidia.com/gpu", Weight: 10},
+				{Name: "amd.com/gpu", Weight: 10},
+				{Name: "example.com/gpu", Weight: 10},
+			}}
+		case *schedulerconfig.PodTopologySpreadArgs:
+			args.DefaultingType = schedulerconfig.ListDefaulting // or the Service of the svc plugin would spread its pods
+		}
+	}
+	return profile
+}
+
 // runScheduler runs kube-scheduler until ctx is canceled. It closes synced once its caches are synced.
 //
 // kube-scheduler's own command is not used: it serves metrics and health on a port of its own, elects a leader, reads its
@@ -63,13 +89,7 @@ func runScheduler(ctx context.Context, config *rest.Config, synced chan<- struct
 	plugins.QueueSort = schedulerconfig.PluginSet{
 		Enabled: []schedulerconfig.Plugin{{Name: fairsort.Name}}, Disabled: []schedulerconfig.Plugin{{Name: "*"}},
 	}
-	// Volcano Jobs name the scheduler "volcano", which is a second profile here.
-	volcano := *defaults.Profiles[0].DeepCopy()
-	volcano.SchedulerName = volcanoScheduler
-	// Preempting single pods would break gangs. The gang controller preempts whole gangs for queues that opt in.
-	volcano.Plugins.MultiPoint.Enabled = slices.DeleteFunc(volcano.Plugins.MultiPoint.Enabled,
-		func(p schedulerconfig.Plugin) bool { return p.Name == "DefaultPreemption" })
-	profiles := append(slices.Clone(defaults.Profiles), volcano)
+	profiles := append(slices.Clone(defaults.Profiles), volcanoProfile(&defaults.Profiles[0]))
 
 	sched, err := scheduler.New(ctx, client, factory, dynamicFactory,
 		func(name string) events.EventRecorderLogger { return broadcaster.NewRecorder(scheme.Scheme, name) },

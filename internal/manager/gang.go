@@ -28,7 +28,7 @@ func (c *Controllers) newGang(cfg config.Controllers, d volcanoDeps) (*gang.Cont
 	if !admitsGangs(cfg.Gang) || !cfg.Runs("vcjob") && !cfg.Runs("podgroup") {
 		return nil, nil
 	}
-	gangs := gang.Config{Native: d.native}
+	gangs := gang.Config{Native: d.native, Timeout: cfg.GangTimeout}
 	if d.native { // otherwise pods are scheduled one by one, and a Job may be larger than the cluster
 		gangs.Overcommit = ptr.Deref(cfg.GangOvercommit, config.DefaultGangOvercommit)
 	}

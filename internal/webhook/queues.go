@@ -59,6 +59,7 @@ func VolcanoQueues(all AllQueues) []Webhook {
 }
 
 // WarnOfIgnoredQueueFields makes the validating webhooks among hooks warn about Queue fields that Drover's own admission ignores.
+// They deny a limit that it would not enforce.
 func WarnOfIgnoredQueueFields(hooks []Webhook) []Webhook {
 	for i, h := range hooks {
 		if h.Mutates {
@@ -72,6 +73,7 @@ func WarnOfIgnoredQueueFields(hooks []Webhook) []Webhook {
 			next, old, err := readQueues(r)
 			if err == nil && (old == nil || !equality.Semantic.DeepEqual(next.Spec, old.Spec)) {
 				answer.Warnings = queue.IgnoredFields(next)
+				answer.Problems = append(answer.Problems, queue.UnenforcedLimits(next, old)...)
 			}
 			return answer, err
 		}

@@ -222,6 +222,11 @@ func queueWarns(s gangScene) {
 	if len(warnings) != 1 || !strings.HasPrefix(warnings[0], "spec.deserved is ignored") {
 		s.t.Errorf("warnings %q, want one about spec.deserved", warnings)
 	}
+	devices := []byte(`{"spec": {"capability": {"deviceclass/gpu.example.com": "8"}}}`)
+	_, err = vc.Queues().Patch(s.ctx, s.ns, types.MergePatchType, devices, metav1.PatchOptions{})
+	if err == nil || !strings.Contains(err.Error(), "cannot be enforced") {
+		s.t.Errorf("a capability for the devices of ResourceClaims: %v, want it denied", err)
+	}
 }
 
 // setUp creates the queue, whose capability in CPUs is unlimited if 0, and a node for each number of CPUs.

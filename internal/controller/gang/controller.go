@@ -37,6 +37,8 @@ type Config struct {
 	Native bool
 	// Overcommit is the multiple of the cluster's capacity that may be admitted; 0 disables the capacity check.
 	Overcommit float64
+	// Timeout is as in gang.Options.
+	Timeout time.Duration
 }
 
 // lister is a cache that may lack the permission to read its resource.
@@ -122,10 +124,13 @@ func New(cfg Config, kube kubernetes.Interface, vc *client.Client, kubeCaches *i
 }
 
 func newController(cfg Config, api api, events reconcile.EventSink, clk clock.WithTicker, log *slog.Logger) *Controller {
+	options := gang.Options{
+		Overcommit: cfg.Overcommit, Timeout: cfg.Timeout, Autoscaled: cfg.Native && cfg.Overcommit == 0, Filter: nodeFilter,
+	}
 	return &Controller{
 		cfg: cfg, api: api, events: events, clock: clk, log: log,
 		runner:    reconcile.NewRunner(log),
-		admission: gang.NewState(gang.Options{Overcommit: cfg.Overcommit, Filter: nodeFilter}),
+		admission: gang.NewState(options),
 		stale:     staleInputs{queues: true, quotas: true, nodes: true, defaults: true, groups: sets.New[string]()},
 		proposals: map[string]*scheduling.PodGroup{},
 	}

@@ -217,7 +217,8 @@ func TestPlainGangWaitsUntilEveryPodHasANode(t *testing.T) {
 			w := newWorld(t, 3, 3, 3)
 			w.group("a", scheduling.PodGroupSpec{MinMember: 4})
 			w.plain("a", "t", 4, spec)
-			w.expect("a Pending 0/4 needs nodes for 4 pods at once, and too few nodes that match the node selectors, node affinity and tolerations have room")
+			w.expect("a Pending 0/4 needs nodes for 4 pods at once, and too few nodes that match the node selectors, node affinity and " +
+				"tolerations have room, even when they are empty")
 		})
 	}
 }
@@ -233,7 +234,11 @@ func TestGangThatLosesAPodIsUnknown(t *testing.T) {
 	w.c.natives.Add(native)
 	w.foreignPod("other", "n0", 9)
 	w.removePod(w.pods["a-t-0"])
-	w.expect("a Unknown 1/2 minCount")
+	if w.wait(30 * time.Second); w.String() != "a Unknown 1/2 minCount" {
+		t.Fatalf("before the timeout: %s", w)
+	}
+	w.expect("a Unknown 1/1 the share of its unscheduled pods was withdrawn, because they would not fit the nodes even if all other " +
+		"gangs finished; it is tried again when they do (scheduler: no node)")
 }
 
 func TestGangThatLosesAPodWhileItStartsIsUnknown(t *testing.T) {
@@ -256,7 +261,9 @@ func TestGangThatLosesAPodWhileItStartsIsUnknown(t *testing.T) {
 	w.c.natives.Add(native)
 	w.foreignPod("other", "n0", 9)
 	w.removePod(w.pods["a-t-0"])
-	w.expect("a Unknown 0/2 no node")
+	if w.wait(30 * time.Second); w.String() != "a Unknown 0/2 no node" {
+		t.Fatalf("before the timeout: %s", w)
+	}
 }
 
 func TestPhasesAreWrittenAtOnceUnderLoad(t *testing.T) {

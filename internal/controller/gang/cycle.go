@@ -87,7 +87,7 @@ func (c *Controller) announce(key string) {
 	}
 	switch {
 	case proposed:
-	case grants || len(d.Release)+len(d.Evict) > 0:
+	case grants || len(d.Release)+len(d.Evict)+len(d.Withdraw) > 0:
 		c.queue.AddWithPriority(key, reconcile.Urgent, 0)
 	default:
 		c.queue.Add(key)

@@ -120,8 +120,7 @@ func admissionInputs(g *scheduling.PodGroup) *scheduling.PodGroup {
 		ObjectMeta: metav1.ObjectMeta{Labels: g.Labels, Annotations: maps.Clone(g.Annotations), OwnerReferences: g.OwnerReferences, DeletionTimestamp: g.DeletionTimestamp},
 		Spec:       g.Spec,
 	}
-	delete(inputs.Annotations, gang.GrantedKey)
-	delete(inputs.Annotations, gang.PreemptedByKey)
+	gang.DeleteDecision(inputs.Annotations)
 	if g.Status.Phase == scheduling.GroupCompleted && gang.JobOf(g) == nil { // this ends the reservation of plain pods
 		inputs.Status.Phase = g.Status.Phase
 	}
@@ -148,7 +147,7 @@ func (c *Controller) podUpdated(before, after *corev1.Pod) {
 	case before.Status.Phase != after.Status.Phase && c.isInqueue(gang.GroupKey(after)):
 		c.enqueueGroupOf(after, 0) // the phase Running must be written before a short Job deletes its PodGroup
 	case moved || before.Status.Phase != after.Status.Phase || before.Spec.NodeName != after.Spec.NodeName || gang.IsGated(before) ||
-		(before.DeletionTimestamp == nil) != (after.DeletionTimestamp == nil) || whyUnschedulable(before) != whyUnschedulable(after):
+		(before.DeletionTimestamp == nil) != (after.DeletionTimestamp == nil) || gang.SchedulerMessage(before) != gang.SchedulerMessage(after):
 		c.enqueueGroupOf(after, podBatchPeriod)
 	}
 }

@@ -58,7 +58,7 @@ func (c *Controller) Grant(g *scheduling.PodGroup) *vcjob.Grant {
 	if d == nil || !isStored(g, d) {
 		return &vcjob.Grant{Undecided: true}
 	}
-	return &vcjob.Grant{Create: d.Create, CreateGated: d.CreateGated, Waits: d.Waits, Reason: d.Reason}
+	return &vcjob.Grant{Create: d.Create, CreateGated: d.CreateGated, Ungated: d.Ungated, Waits: d.Waits, Reason: d.Reason}
 }
 
 // Claim reports whether the Job of g may still create all of these pods. If so, they count against every limit until they appear in

@@ -36,7 +36,7 @@ func (c *Controller) members(g *scheduling.PodGroup, d *gang.Decision, pods []*c
 			m.Placed++
 		default:
 			m.Waiting++
-			m.Unplaceable = max(m.Unplaceable, whyUnschedulable(p)) // any one, whatever the order of the pods
+			m.Unplaceable = max(m.Unplaceable, gang.SchedulerMessage(p)) // any one, whatever the order of the pods
 		}
 	}
 	if m.Waiting > 0 && c.natives != nil {
@@ -65,14 +65,4 @@ func statusOf(g *scheduling.PodGroup, d *gang.Decision, m gang.Members, now time
 		return gang.Status(g, "", m, now)
 	}
 	return gang.Status(g, d.Waits, m, now)
-}
-
-// whyUnschedulable returns the scheduler's message for a pod that it could not schedule, or "".
-func whyUnschedulable(p *corev1.Pod) string {
-	for i := range p.Status.Conditions {
-		if c := &p.Status.Conditions[i]; c.Type == corev1.PodScheduled && c.Status == corev1.ConditionFalse && c.Reason != corev1.PodReasonSchedulingGated {
-			return cmp.Or(c.Message, c.Reason)
-		}
-	}
-	return ""
 }

@@ -24,7 +24,9 @@ type groupState struct {
 
 // annotationsOf returns the annotations that record d. An empty value removes its key.
 func annotationsOf(d *gang.Decision) map[string]string {
-	annotations := map[string]string{gang.GrantedKey: "", gang.PreemptedByKey: d.PreemptedBy}
+	annotations := map[string]string{
+		gang.GrantedKey: "", gang.PreemptedByKey: d.PreemptedBy, gang.AttemptsKey: d.Attempts, gang.PositionKey: d.Position.Text(),
+	}
 	if d.Admitted {
 		annotations[gang.GrantedKey] = d.Share.Text()
 	}
@@ -33,7 +35,8 @@ func annotationsOf(d *gang.Decision) map[string]string {
 
 // isStored reports whether g tells the next leader enough about d. A share that has only shrunk can wait for the next write.
 func isStored(g *scheduling.PodGroup, d *gang.Decision) bool {
-	if gang.IsAdmitted(g) != d.Admitted || g.Annotations[gang.PreemptedByKey] != d.PreemptedBy {
+	if gang.IsAdmitted(g) != d.Admitted || g.Annotations[gang.PreemptedByKey] != d.PreemptedBy ||
+		g.Annotations[gang.AttemptsKey] != d.Attempts {
 		return false
 	}
 	stored, ok := gang.Granted(g)

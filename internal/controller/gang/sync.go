@@ -34,8 +34,14 @@ const coalescePeriod = time.Second
 // imminentPeriod is how long a phase may wait for the write that is about to follow it. It covers a pod's start on a busy node.
 const imminentPeriod = 5 * time.Second
 
+// positionPeriod is how long a position in the queue may wait if nothing else has changed.
+const positionPeriod = 5 * time.Second
+
 // conflictDelay is the retry delay after a conflict. The update that caused it usually enqueues the PodGroup sooner.
 const conflictDelay = time.Second
+
+// recordPollPeriod is how often a victim checks whether its preemptor has recorded it.
+const recordPollPeriod = 20 * time.Millisecond
 
 // sync writes the decision and status of one PodGroup, then evicts, withdraws and ungates its pods.
 func (c *Controller) sync(ctx context.Context, key string) error {
@@ -50,6 +56,10 @@ func (c *Controller) sync(ctx context.Context, key string) error {
 	state, _ := c.states.EnsureCurrent(g.UID, nil, c.groups, g)
 	if state == nil {
 		c.queue.Add(key)
+		return nil
+	}
+	if !c.isEvictionRecorded(key, d) {
+		c.queue.AddAfter(key, recordPollPeriod)
 		return nil
 	}
 	// The pods are read after the decision, so that they include every pod that it names.
@@ -70,16 +80,38 @@ func (c *Controller) sync(ctx context.Context, key string) error {
 		slices.SortFunc(selected, func(a, b *corev1.Pod) int { return strings.Compare(a.Name, b.Name) })
 		return selected
 	}
-	isUnscheduled := func(p *corev1.Pod) bool { return p.Spec.NodeName == "" && p.Annotations[batch.OutOfSyncKey] == "" }
+	isWithdrawn := func(p *corev1.Pod) bool {
+		return (p.Spec.NodeName == "" || d.WithdrawsBound) && podstate.IsActive(p) && p.Annotations[batch.OutOfSyncKey] == ""
+	}
+	withdraw := c.api.MarkPod
+	if gang.JobOf(g) == nil { // admission withdraws only plain pods that their controller replaces
+		withdraw = c.api.DeletePod
+	}
 	victims := among(d.Evict, podstate.IsActive)
 	if n := len(slices.DeleteFunc(slices.Clone(victims), func(p *corev1.Pod) bool { return state.deleted.Has(p.UID) })); n > 0 && d.PreemptedBy == "" {
 		c.reportPreemption(g, fmt.Sprintf("Lost %s beyond the minimum to %s", english.Plural(n, "pod", ""), d.EvictedBy))
 	}
 	return errors.Join(
 		c.writePods(ctx, "evicting", victims, &state.deleted, c.api.DeletePod),
-		c.writePods(ctx, "withdrawing", among(d.Withdraw, isUnscheduled), &state.marked, c.api.MarkPod),
+		c.writePods(ctx, "withdrawing", among(d.Withdraw, isWithdrawn), &state.marked, withdraw),
 		c.writePods(ctx, "ungating", among(d.Release, gang.IsGated), &state.ungated, c.api.UngatePod),
 	)
+}
+
+// isEvictionRecorded reports whether the preemptor's PodGroup lists the victim with that key, if d evicts anything. Otherwise a leader
+// that is killed after the eviction would leave the next one free to repeat it.
+func (c *Controller) isEvictionRecorded(key string, d *gang.Decision) bool {
+	if d.Evictor == "" {
+		return true
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	preemptor, proposed := c.groupOrProposal(d.Evictor)
+	if preemptor == nil {
+		return true
+	}
+	decided := c.admission.Decision(d.Evictor, preemptor.UID)
+	return decided == nil || !decided.HasEvicted(key) || !proposed && gang.HasEvicted(preemptor, key)
 }
 
 // writePods calls write for the pods that are not in done, and leaves in done those of pods that have been written.
@@ -127,8 +159,12 @@ func (c *Controller) syncStatus(ctx context.Context, g *scheduling.PodGroup, sta
 	switch {
 	case !isStored(g, d) || isTransition(&g.Status, &next) && period == coalescePeriod || allRunning:
 	case equality.Semantic.DeepEqual(&g.Status, &next) && g.Annotations[gang.GrantedKey] == decided.Annotations[gang.GrantedKey]:
-		state.staleSince = time.Time{}
-		return nil
+		if g.Annotations[gang.PositionKey] == d.Position.Text() {
+			state.staleSince = time.Time{}
+			return nil
+		}
+		period = positionPeriod
+		fallthrough
 	default:
 		if state.staleSince.IsZero() {
 			state.staleSince = now
@@ -203,7 +239,11 @@ func (c *Controller) report(before, after *scheduling.PodGroup) {
 
 func (c *Controller) reportPreemption(g *scheduling.PodGroup, what string) {
 	message := fmt.Sprintf("%s, which has a higher priority in queue %q", what, g.Spec.Queue)
-	c.log.Info("Preempted PodGroup", "podGroup", reconcile.KeyOf(g), "why", message)
+	preemptor := "" // the message omits one of another namespace
+	if d := c.decision(g); d != nil {
+		preemptor = d.Evictor
+	}
+	c.log.Info("Preempted PodGroup", "podGroup", reconcile.KeyOf(g), "preemptor", preemptor, "why", message)
 	c.events.Event(g, corev1.EventTypeWarning, gang.ReasonPreempted, message)
 	if ref := metav1.GetControllerOfNoCopy(g); ref != nil { // the owner outlives its PodGroup
 		owner := &corev1.ObjectReference{APIVersion: ref.APIVersion, Kind: ref.Kind, Namespace: g.Namespace, Name: ref.Name, UID: ref.UID}

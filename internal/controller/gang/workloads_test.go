@@ -36,6 +36,24 @@ func onNode(node string, t batch.TaskSpec) batch.TaskSpec {
 	return t
 }
 
+// onePerNode keeps the pods of t apart from all pods of that app.
+func onePerNode(app string, t batch.TaskSpec) batch.TaskSpec {
+	t.Template.Labels = map[string]string{"app": app}
+	term := corev1.PodAffinityTerm{TopologyKey: corev1.LabelHostname, LabelSelector: &metav1.LabelSelector{MatchLabels: t.Template.Labels}}
+	t.Template.Spec.Affinity = &corev1.Affinity{
+		PodAntiAffinity: &corev1.PodAntiAffinity{RequiredDuringSchedulingIgnoredDuringExecution: []corev1.PodAffinityTerm{term}},
+	}
+	return t
+}
+
+// rejected gives t a constraint that admission does not evaluate and no node satisfies.
+func rejected(t batch.TaskSpec) batch.TaskSpec {
+	t.Template.Spec.TopologySpreadConstraints = []corev1.TopologySpreadConstraint{
+		{MaxSkew: 1, TopologyKey: "rack", WhenUnsatisfiable: corev1.DoNotSchedule},
+	}
+	return t
+}
+
 const dataGate = "example.com/data-ready"
 
 func gated(t batch.TaskSpec) batch.TaskSpec {
@@ -212,6 +230,9 @@ func (w *world) jobPod(j *batch.Job, c vcjob.Creation) *corev1.Pod {
 		p.Spec = podSpec(w.limitRanges[0].Spec.Limits[0].DefaultRequest.Cpu().Value())
 	}
 	p.Spec.PriorityClassName = j.Spec.PriorityClassName
+	if maps.Copy(p.Labels, task.Template.Labels); c.Ungated {
+		p.Spec.SchedulingGates = nil
+	}
 	if c.Native != "" {
 		p.Spec.SchedulingGroup = &corev1.PodSchedulingGroup{PodGroupName: &c.Native}
 	}
@@ -232,6 +253,9 @@ func (w *world) finishCreation(i int) {
 }
 
 func (w *world) createPod(p *corev1.Pod) bool {
+	if p.Spec.NodeName != "" && len(p.Spec.SchedulingGates) > 0 {
+		w.t.Fatalf("pod %s is invalid: it has a node and a scheduling gate", p.Name)
+	}
 	j := w.jobs[groupOf(p)]
 	if j == nil || vcjob.IsFinal(j.Status.State.Phase) || w.pods[p.Name] != nil || !w.fitsQuota(cpusOf(&p.Spec)) {
 		return false
@@ -269,7 +293,8 @@ func (w *world) schedule(name string) {
 	w.bind(single, 0)
 }
 
-// bind binds as many of pods as fit, if that is at least need. Like kube-scheduler, it prefers the emptiest node.
+// bind binds as many of pods as fit, if that is at least need. Like kube-scheduler's default profile, it prefers
+// the emptiest node. It honors anti-affinity between nodes, and rejects every pod with a topology spread constraint.
 func (w *world) bind(pods []*corev1.Pod, need int) {
 	if len(pods) == 0 {
 		return
@@ -284,10 +309,10 @@ func (w *world) bind(pods []*corev1.Pod, need int) {
 		}
 	}
 	chosen := map[*corev1.Pod]string{}
-	for _, p := range slices.SortedStableFunc(slices.Values(pods), func(a, b *corev1.Pod) int { return int(cpusOf(&b.Spec) - cpusOf(&a.Spec)) }) {
+	for _, p := range slices.SortedFunc(slices.Values(pods), byCreation) { // kube-scheduler does not try the largest first
 		accepts, best := nodeFilter(&p.Spec), ""
 		for _, n := range w.nodes {
-			if accepts(n) && free[n.Name] >= cpusOf(&p.Spec) && (best == "" || free[n.Name] > free[best]) {
+			if accepts(n) && free[n.Name] >= cpusOf(&p.Spec) && w.allows(p, n.Name, chosen) && (best == "" || free[n.Name] > free[best]) {
 				best = n.Name
 			}
 		}
@@ -304,6 +329,21 @@ func (w *world) bind(pods []*corev1.Pod, need int) {
 			w.storePod(p)
 		}
 	}
+}
+
+func byCreation(a, b *corev1.Pod) int {
+	return cmp.Or(len(a.UID)-len(b.UID), cmp.Compare(a.UID, b.UID))
+}
+
+// allows applies the constraints of p that concern other pods. chosen holds the nodes of those that are about to be bound.
+func (w *world) allows(p *corev1.Pod, node string, chosen map[*corev1.Pod]string) bool {
+	if p.Spec.Affinity == nil {
+		return len(p.Spec.TopologySpreadConstraints) == 0
+	}
+	app := p.Spec.Affinity.PodAntiAffinity.RequiredDuringSchedulingIgnoredDuringExecution[0].LabelSelector.MatchLabels["app"]
+	return len(w.matching(func(other *corev1.Pod) bool {
+		return other.Labels["app"] == app && !podstate.IsFinished(other) && cmp.Or(other.Spec.NodeName, chosen[other]) == node
+	})) == 0
 }
 
 // finish ends a pod, if it runs.

@@ -113,6 +113,7 @@ func newWorld(tb testing.TB, nodes ...int64) *world {
 func (w *world) addNode(name string, n int64) *corev1.Node {
 	node := &corev1.Node{ObjectMeta: w.meta(name), Status: corev1.NodeStatus{Allocatable: cpus(n)}}
 	node.Labels, node.Status.Allocatable[corev1.ResourcePods] = map[string]string{"node": name}, resource.MustParse("100")
+	node.Labels[corev1.LabelHostname] = name
 	w.nodes = append(w.nodes, node)
 	w.limitsChanged()
 	return node

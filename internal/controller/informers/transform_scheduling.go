@@ -12,6 +12,7 @@ import (
 	resourcehelper "k8s.io/component-helpers/resource"
 
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
+	"github.com/drover-dev/drover/internal/core/gang"
 	"github.com/drover-dev/drover/internal/core/podstate"
 )
 
@@ -32,6 +33,9 @@ func (s *CacheTransformer) keepSchedulingFields(p *corev1.Pod) corev1.PodSpec {
 	spec.SchedulingGates = p.Spec.SchedulingGates
 	if p.Spec.NodeName == "" && p.Annotations[batch.GroupNameKey] != "" {
 		spec.NodeSelector, spec.Affinity, spec.Tolerations = p.Spec.NodeSelector, p.Spec.Affinity, p.Spec.Tolerations
+		// Admission does not preempt for a pod that has one of these.
+		spec.TopologySpreadConstraints, spec.ResourceClaims = p.Spec.TopologySpreadConstraints, p.Spec.ResourceClaims
+		spec.HostNetwork = gang.UsesHostPorts(&p.Spec)
 	}
 	return spec
 }

@@ -5,6 +5,7 @@ package gang
 import (
 	"encoding/json"
 	"fmt"
+	"math"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -21,6 +22,33 @@ const (
 	// WaitingTimeKey, on a Volcano Job or PodGroup, is the duration after which a gang that still waits comes first.
 	WaitingTimeKey = "volcano.sh/sla-waiting-time"
 )
+
+// DeleteDecision deletes the annotations of a PodGroup that only record a Decision.
+func DeleteDecision(annotations map[string]string) {
+	for _, key := range [...]string{GrantedKey, PreemptedByKey, AttemptsKey, PositionKey} {
+		delete(annotations, key)
+	}
+}
+
+// MinWaitingTimeKey is the Queue annotation that raises every shorter WaitingTimeKey in the queue and its descendants.
+const MinWaitingTimeKey = "drover.dev/min-waiting-time"
+
+// Never is the waiting time of a gang that does not become overdue.
+const Never time.Duration = math.MaxInt64
+
+// MinWaitingTime returns the value of MinWaitingTimeKey, or 0 if it is not set. An invalid value is Never.
+func MinWaitingTime(annotations map[string]string) (time.Duration, error) {
+	text, set := annotations[MinWaitingTimeKey]
+	switch d, err := time.ParseDuration(text); {
+	case !set:
+		return 0, nil
+	case text == "never":
+		return Never, nil
+	case err == nil && d >= 0:
+		return d, nil
+	}
+	return Never, fmt.Errorf(`annotation %s must be a duration such as "30m", or "never", not %q`, MinWaitingTimeKey, text)
+}
 
 // WaitingTime returns the value of WaitingTimeKey, or 0 if it is not set. Volcano documents the key without its prefix, so that
 // spelling is accepted too.

@@ -21,22 +21,22 @@ type clusterLimits struct {
 	state   *State
 	touched []*room  // those whose placed amounts must be reset
 	charged []*entry // gangs with pods that have no node yet
-	pending []*entry // those of them whose released pods do not fit
 	// delicate is true while a gang is being bound pod by pod.
 	delicate bool
-	// starting is the highest rank of the gangs whose minimum fits and is not bound yet, or nil.
-	starting *rank
+	// starting holds the ranks of the gangs whose minimum fits and is not bound yet.
+	starting ranks
 
 	claims   []nodeClaim
 	reaches  map[reach]bool
 	details  map[corev1.ResourceName]int
 	briefs   map[shortfall]string // the constant messages
-	rankings map[corev1.ResourceName]*ranking
+	rankings rankings
 }
 
 type shortfall struct {
-	pool *pool
-	need amount
+	pool       *pool
+	need       amount
+	onePerNode bool
 }
 
 // nodeClaim holds a pool for a waiting gang.
@@ -57,7 +57,7 @@ type reach struct {
 func newClusterLimits(s *State) *clusterLimits {
 	return &clusterLimits{
 		inventory: s.nodes, state: s, reaches: map[reach]bool{}, briefs: map[shortfall]string{},
-		details: map[corev1.ResourceName]int{}, rankings: map[corev1.ResourceName]*ranking{},
+		details: map[corev1.ResourceName]int{}, rankings: rankings{},
 	}
 }
 
@@ -109,14 +109,13 @@ func (l *clusterLimits) charge(e *entry, d *demand) bool {
 		if taken, complete := l.place(d, atPresent, nil); complete {
 			l.occupy(e, taken)
 			l.take(&l.all.room, d.reserved)
-			if d == &e.minimum && len(d.shapes) > 0 && (l.starting == nil || e.rank.compare(*l.starting) > 0) {
-				l.starting = new(e.rank)
+			if d == &e.minimum && len(d.shapes) > 0 {
+				l.starting.add(e.rank)
 			}
 			return true
 		}
 	}
 	l.promise(e)
-	l.pending = append(l.pending, e)
 	return false
 }
 
@@ -125,11 +124,9 @@ func (l *clusterLimits) chargePending(e *entry, pods []request) {
 	if !l.limits() || len(pods) == 0 {
 		return
 	}
-	d := l.demandOf(pods, nil)
-	taken, complete := l.place(&d, atPresent, nil)
-	if l.occupy(e, taken); !complete {
-		l.pending = append(l.pending, e)
-	}
+	d := l.demandBeyond(e, slices.DeleteFunc(slices.Clone(pods), request.isAbandoned))
+	taken, _ := l.place(&d, atPresent, nil)
+	l.occupy(e, taken)
 }
 
 // promise counts the minimum of e towards the overcommit.
@@ -162,7 +159,7 @@ func (l *clusterLimits) toleratesPendingPods(e *entry) bool {
 			return false
 		}
 	}
-	return e.podPriority <= 0 && !l.delicate && (l.starting == nil || l.starting.compare(e.rank) <= 0)
+	return e.podPriority <= 0 && !l.delicate && !l.starting.outranks(e.rank)
 }
 
 // fitsEmptyNodes reports whether the minimum of e could be placed if no other pod existed.
@@ -171,23 +168,47 @@ func (l *clusterLimits) fitsEmptyNodes(e *entry) bool {
 		return true
 	}
 	if e.emptyVersion != l.version+1 {
-		e.emptyVersion, e.fitsEmpty = l.version+1, l.inventory.fits(&e.minimum, whenEmpty)
+		alone := e.minimum
+		alone.occupied = nil
+		e.emptyVersion, e.fitsEmpty = l.version+1, l.inventory.fits(&alone, whenEmpty)
 	}
 	return e.fitsEmpty
 }
 
-// fitsEventually reports whether the minimum of e may fit once the other running gangs have finished.
+// fitsEventually reports whether the minimum of e fits once the other running gangs have finished. Its own pods stay where they
+// are: the replacement for a drained pod may fit no node next to its siblings, although the sum of the nodes has room.
 func (l *clusterLimits) fitsEventually(e *entry) bool {
-	return !l.limits() || l.mayFit(&e.minimum, whenDrained) && !slices.ContainsFunc(e.minimum.total(), func(need amount) bool {
-		return saturated(need.n, e.bound[need.name]) > l.all.free(whenDrained, need.name)
-	})
+	d := &e.minimum
+	switch {
+	case !l.limits() || len(d.pools) == 0:
+		return true
+	case d.drained.cycle == l.cycle:
+		return d.drained.fits
+	}
+	fits := l.inventory.fits(d, whenDrained)
+	if fits && len(e.bound) > 0 {
+		own, total := placement{}, Amounts{}
+		for _, p := range e.pods {
+			if n := l.byName[p.Spec.NodeName]; n != nil && p.counts() && !p.isLeaving() && !isPermanent(p.Pod) {
+				own[n] = own[n].plus(nil)
+				own[n].Add(p.usage.onNode, -1)
+				total.Add(p.usage.onNode, 1)
+			}
+		}
+		_, fits = l.place(d, whenDrained, own)
+		fits = fits && !slices.ContainsFunc(d.total(), func(need amount) bool {
+			return saturated(need.n, total[need.name]) > l.all.free(whenDrained, need.name)
+		})
+	}
+	*d.drained = cachedFit{l.cycle, fits}
+	return fits
 }
 
 // claim holds the nodes for a waiting gang. A gang that is itself behind a claim adds none: a backlog that waits for accelerators
 // would otherwise add up to all CPUs as well.
 func (l *clusterLimits) claim(e *entry) (added bool) {
 	d := &e.minimum
-	if !l.limits() || len(d.pools) == 0 || !e.decided.preempting && l.isClaimed(d, false, nil) || !l.inventory.fits(d, whenDrained) {
+	if !l.limits() || len(d.pools) == 0 || !e.decided.Preempting && (l.isClaimed(d, false, nil) || !l.fitsEventually(e)) {
 		return false
 	}
 	pools := d.pools
@@ -298,17 +319,27 @@ func (l *clusterLimits) rejectsSize(e *entry) string {
 
 // describeMismatch says why the minimum of e does not fit the nodes that it may use, even when they are empty.
 func (l *clusterLimits) describeMismatch(e *entry) string {
-	if slices.ContainsFunc(e.minimum.shapes, func(s shapeCount) bool { return len(s.pool.nodes) == 0 }) {
-		return "no node matches the node selector, node affinity and tolerations of its pods; the gang holds nothing until one does"
+	for _, s := range e.minimum.shapes {
+		switch {
+		case len(s.pool.nodes) > 0:
+		case s.pool.nodeName != "":
+			return fmt.Sprintf("no node matches the nodeName %q of its pods; the gang holds nothing until that node exists", s.pool.nodeName)
+		default:
+			return "no node matches the node selector, node affinity and tolerations of its pods; the gang holds nothing until one does"
+		}
 	}
-	return l.tooFewNodes(e)
+	return l.tooFewNodes(e) + ", even when they are empty"
 }
 
 func (l *clusterLimits) tooFewNodes(e *entry) string {
 	key := shortfall{need: amount{corev1.ResourcePods, int64(countOf(e.starting) + countOf(e.needed))}}
+	apart := ""
+	if key.onePerNode = len(e.selectors) > 0; key.onePerNode {
+		apart = " one per node,"
+	}
 	if l.briefs[key] == "" {
-		l.briefs[key] = "needs nodes for " + words(key.need.name, key.need.n) +
-			" at once, and too few nodes that match the node selectors, node affinity and tolerations have room"
+		l.briefs[key] = "needs nodes for " + words(key.need.name, key.need.n) + " at once," + apart +
+			" and too few nodes that match the node selectors, node affinity and tolerations have room"
 	}
 	return l.briefs[key]
 }
@@ -324,31 +355,32 @@ func (l *clusterLimits) lacks(e *entry) string {
 	return l.tooFewNodes(e)
 }
 
-// shortage says which resource the nodes lack for released pods, if it is a single one.
+// shortage says why the nodes have no room for released pods.
 func (l *clusterLimits) shortage(e *entry) string {
 	if p, need := e.minimum.short(atPresent); p != nil {
 		return l.describe(e, p, need, false)
 	}
-	return ""
+	return l.tooFewNodes(e)
 }
 
 // describe reports a shortage. With promised, overcommitted gangs count as holders too.
 func (l *clusterLimits) describe(e *entry, p *pool, need amount, promised bool) string {
 	name := need.name
-	if brief := l.briefs[shortfall{p, need}]; brief != "" {
+	if brief := l.briefs[shortfall{pool: p, need: need}]; brief != "" {
 		return brief
 	}
 	text := "needs " + words(name, need.n) + " at once, " + l.nodesHave(p)
 	if l.details[name]++; l.details[name] > maxDetailedMessages {
-		l.briefs[shortfall{p, need}] = text + " too little free"
-		return l.briefs[shortfall{p, need}]
+		l.briefs[shortfall{pool: p, need: need}] = text + " too little free"
+		return l.briefs[shortfall{pool: p, need: need}]
 	}
 	free, granted := p.free(atPresent, name), map[string]int64{}
 	if promised {
 		free -= p.promised[name]
 	}
 	text += " " + number(name, max(0, free)) + " free"
-	if len(p.nodes) < len(l.all.nodes) { // the holders are known only for the whole cluster
+	// The holders are known only for the whole cluster. They are those of a pool if it has all of the resource, as with GPUs.
+	if p.allocatable[name] < l.all.allocatable[name] {
 		return text
 	}
 	for _, other := range l.charged {
@@ -361,10 +393,11 @@ func (l *clusterLimits) describe(e *entry, p *pool, need amount, promised bool) 
 			}
 		}
 	}
-	if l.rankings[name] == nil {
-		l.rankings[name] = newRanking(l.state.onNodes[name])
+	key := rankingKey{e.namespace, name}
+	if l.rankings[key] == nil {
+		l.rankings[key] = newRanking(e.namespace, l.state.onNodes[name])
 	}
-	return text + l.rankings[name].describe(e.name, granted)
+	return text + l.rankings[key].describe(e.name, granted)
 }
 
 func (l *clusterLimits) nodesHave(p *pool) string {

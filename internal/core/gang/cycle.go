@@ -19,11 +19,19 @@ const passingPeriod = time.Minute
 func (s *State) Cycle(now time.Time) (changed []string, next time.Time) {
 	c := s.newCycle(now)
 	defer c.cluster.reset()
+	c.recheckLimits()
 	waiting := c.chargeUsage()
 	for e := range c.inOrder(waiting) {
 		c.admitMinimum(e)
+		c.assignPosition(e)
 	}
 	c.applyHolds(func(*entry) bool { return true })
+	minimumWaits := slices.ContainsFunc(waiting, func(e *entry) bool { return e.stuck || !e.satisfied && !e.parking })
+	for _, e := range c.entries {
+		if len(e.extra) > 0 {
+			c.watchSurplus(e, minimumWaits)
+		}
+	}
 	c.shareSurplus()
 	return c.commit(), c.next
 }
@@ -32,6 +40,7 @@ func (s *State) Cycle(now time.Time) (changed []string, next time.Time) {
 type cycle struct {
 	*State
 	now, next time.Time
+	timeout   time.Duration // as in Options
 	entries   []*entry
 
 	// The three limits.
@@ -39,8 +48,10 @@ type cycle struct {
 	inQuotas *quotaLimits
 	cluster  *clusterLimits
 
-	deferred    []hold // holds that do not yet apply to gangs of equal priority
-	topDeferred rank
+	deferred      []hold // holds that do not yet apply to gangs of equal priority
+	deferredRanks ranks
+	guards        []*entry        // released gangs first, then preemptors
+	sharedQuotas  map[string]bool // by namespace, whether gangs of several queues are in the cycle; built on first use
 	preemption
 }
 
@@ -60,11 +71,14 @@ type progress struct {
 	chain      []*queueUsage
 	quotaCosts []Amounts
 	inCycle    bool
-	preempted  bool // it has lost its minimum in this cycle
+	excluded   bool      // it has lost its minimum in this cycle
+	deadline   time.Time // from which it is overdue
+	unknown    string    // names the constraint for which it does not preempt
 }
 
 func (s *State) newCycle(now time.Time) *cycle {
-	c := &cycle{State: s, now: now}
+	c := &cycle{State: s, now: now, timeout: s.timeout()}
+	c.failures, c.lowest = map[string]int{}, map[string]int32{}
 	s.nodes.cycle++
 	open := s.refresh(now)
 	c.inQueues, c.inQuotas, c.cluster = newQueueLimits(s), newQuotaLimits(s), newClusterLimits(s)
@@ -95,9 +109,13 @@ func (c *cycle) enter(e *entry) {
 		}
 		e.created = e.decided.waitingSince
 	}
-	if len(e.bound) == 0 && c.now.Before(e.previous.protectedUntil) {
-		e.decided.protectedUntil, c.preemptors = e.previous.protectedUntil, append(c.preemptors, e)
-		c.wake(e.previous.protectedUntil)
+	e.carryOverAttempts()
+	// A withdrawn gang queues from its next attempt. With its own age, it would have the cluster drained for it at once.
+	if at := e.decided.Withdrawal.RetryAt; at.After(e.created) {
+		e.created = at
+	}
+	for _, p := range e.misplaced {
+		e.withdrawPod(p)
 	}
 	e.rank = c.rankOf(e)
 	// A group that has started stays admitted, so that closing its queue lets it finish.
@@ -109,7 +127,19 @@ func (c *cycle) enter(e *entry) {
 	if e.inherited > 0 && (e.active >= e.inherited || c.now.Sub(c.started) >= inheritancePeriod) {
 		e.inherited = 0
 	}
-	c.entries, c.awaitsVictims = append(c.entries, e), c.awaitsVictims || e.previous.preempting
+	c.entries, c.awaitsVictims = append(c.entries, e), c.awaitsVictims || e.previous.Preempting
+}
+
+// carryOverAttempts starts the decision on e with the attempts that have not led to bound pods yet.
+func (e *entry) carryOverAttempts() {
+	d := &e.decided
+	d.attempts, d.Preempting = e.previous.attempts, false
+	if e.isWhole() || e.completed || e.awaitsDependency && len(e.starting) == 0 && e.active > 0 {
+		d.Withdrawal, d.Held = withdrawal{}, false
+		if len(e.extra)+len(e.surplus)+len(e.parked)+len(e.withdrawing) == 0 {
+			d.SurplusWithdrawal, d.Ungated = withdrawal{}, nil
+		}
+	}
 }
 
 func (c *cycle) wake(at time.Time) {
@@ -129,14 +159,21 @@ func (c *cycle) chargeUsage() (waiting []*entry) {
 		switch {
 		case e.completed:
 			e.satisfied = true
+		case e.excluded:
 		case c.setAside(e):
+			e.decided.Held = false
 			c.cluster.chargePending(e, e.starting)
-		case e.isCommitted():
+		case e.isCommitted() && c.isStillAllowed(e):
 			c.grantMinimum(e)
 		case e.isResuming():
 			resuming = append(resuming, e)
 		}
 		c.cluster.chargePending(e, e.extra)
+	}
+	for _, e := range c.entries {
+		if e.previous.Preempting && !e.excluded && e.decided.Waits == "" {
+			c.guardFreed(e)
+		}
 	}
 	for _, e := range resuming {
 		c.resume(e)
@@ -152,11 +189,16 @@ func (c *cycle) chargeUsage() (waiting []*entry) {
 	return waiting
 }
 
-// isCommitted reports whether the previous cycle granted the whole unmet minimum. It is not checked again: a limit that was lowered
-// meanwhile would leave the gang with half of its pods.
+// isCommitted reports whether the previous cycle granted the whole unmet minimum.
 func (e *entry) isCommitted() bool {
 	return e.admitted && (len(e.reserve) == 0 || e.declared.beyond(e.previous.reserved) == nil && e.inherited == 0) &&
 		!slices.ContainsFunc(e.needed, func(r request) bool { return r.pod != nil || !e.previous.Create.covers(r.task, Span{r.first, r.Count}) })
+}
+
+// isStillAllowed reports whether a committed minimum fits its queue. Once a pod is released, a capability that was lowered would
+// leave the gang with half of its pods, so recheckLimits decides on all of them when they exist.
+func (c *cycle) isStillAllowed(e *entry) bool {
+	return e.active > 0 || c.inQueues.fits(e, e.need)
 }
 
 // isResuming reports whether e already has part of its minimum, or a reservation for it. What it has is useless without the rest.
@@ -182,16 +224,24 @@ func (c *cycle) resume(e *entry) {
 	if why == "" && !mayPend && !c.cluster.fits(&e.minimum) {
 		why, reason = c.cluster.lacks(e), ""
 	}
+	if why == "" && len(e.needed) > 0 && c.isGuarded(e, &e.minimum) {
+		why, reason = behindOnNodes, ""
+	}
 	switch {
 	case why == "":
 		c.grantMinimum(e)
 	case e.active > 0:
 		e.decided.Waits, e.decided.Reason = why, reason
-		if c.inQueues.fitsAlone(e) && c.inQuotas.fitsEventually(e) && c.cluster.fitsEventually(e) {
+		if e.decided.Held = false; c.fitsEventually(e) {
 			c.apply(hold{e: e, queue: true, quota: true, nodes: reason == ""})
 		}
 		c.cluster.chargePending(e, e.starting)
 	}
+}
+
+// fitsEventually reports whether the minimum of e would fit every limit if all other gangs finished.
+func (c *cycle) fitsEventually(e *entry) bool {
+	return c.inQueues.fitsEventually(e) && c.inQuotas.fitsEventually(e) && c.cluster.fitsEventually(e)
 }
 
 // setAside applies rule 5: a gang that could not start even if every other gang finished holds nothing and delays no other. It
@@ -226,9 +276,16 @@ func (c *cycle) setAside(e *entry) bool {
 	}
 	switch {
 	case e.gated != "":
-		d.Waits, d.Reason = e.gated, ReasonSchedulingGated
+		d.Waits, d.Reason, e.parking = e.gated, ReasonSchedulingGated, e.Job != nil
+		c.awaitOtherGates(e)
+		return true
 	case !c.cluster.fitsEmptyNodes(e):
 		d.Waits, d.Reason = c.cluster.describeMismatch(e), ReasonNoMatchingNodes
+	case c.isWithdrawn(e):
+		c.withdrawMinimum(e)
+		d.Waits, d.Reason = c.describeWithdrawal(e), ReasonWithdrawn
+		e.parking = e.Job != nil && (e.Job.WatchesPending || e.parksPods)
+		return true
 	case e.incomplete != "" && e.active == 0 && isGenerated(e.PodGroup): // operators wait for Inqueue before they create the pods of their own PodGroups
 		d.Waits = e.incomplete
 		return true
@@ -240,20 +297,19 @@ func (c *cycle) setAside(e *entry) bool {
 	return true
 }
 
-// withdrawUnscheduled has a Volcano Job replace the released pods that have no node, unless they complete a gang that runs.
-func (e *entry) withdrawUnscheduled() {
-	if e.Job == nil {
+// awaitOtherGates handles the released pods of a gang whose other pods are gated. A user who clears all gates does that pod by pod,
+// so these get the timeout before they are withdrawn.
+func (c *cycle) awaitOtherGates(e *entry) {
+	d := &e.decided
+	if len(e.bound) == 0 && e.Job != nil {
+		d.Admitted = e.admitted && e.finished
+	}
+	if len(e.starting)+len(e.extra) == 0 {
 		return
 	}
-	requests := e.extra
-	if len(e.bound) == 0 {
-		requests = e.starting
-		e.decided.Admitted = e.admitted && e.finished
-	}
-	for _, r := range requests {
-		if r.pod != nil {
-			r.pod.withdrawn = true
-		}
+	d.unboundSince = cmp.Or(e.previous.unboundSince, c.now)
+	if c.hasExpired(d.unboundSince, c.timeout) {
+		e.withdrawUnscheduled()
 	}
 }
 
@@ -261,10 +317,10 @@ func (e *entry) withdrawUnscheduled() {
 // held for the gangs before it. Otherwise it preempts or waits, and room is held for it in turn.
 func (c *cycle) admitMinimum(e *entry) {
 	d := &e.decided
-	if e.preempted {
+	if e.excluded {
 		return
 	}
-	if len(c.deferred) > 0 && c.topDeferred.compare(e.rank) > 0 {
+	if c.deferredRanks.outranks(e.rank) {
 		c.applyHolds(func(waiting *entry) bool { return waiting.rank.compare(e.rank) > 0 })
 	}
 	switch {
@@ -279,7 +335,7 @@ func (c *cycle) admitMinimum(e *entry) {
 	overcommitted := false
 	if inQueue == "" && inQuota == "" {
 		fits := c.cluster.fits(&e.minimum)
-		claimed := c.cluster.isClaimed(&e.minimum, fits, nil)
+		claimed := c.isGuarded(e, &e.minimum) || c.cluster.isClaimed(&e.minimum, fits, nil)
 		if fits && !claimed {
 			c.grantMinimum(e)
 			return
@@ -296,17 +352,20 @@ func (c *cycle) admitMinimum(e *entry) {
 		// It is admitted like a gang of lower priority would be, or a PriorityClass would make it wait longer. Only its pods wait.
 		d.Waits, d.Admitted = c.cluster.lacks(e), true
 		c.cluster.promise(e)
-		c.apply(hold{e: e, queue: true, quota: true, nodes: c.cluster.fitsEventually(e)})
+		if d.Held = false; c.cluster.fitsEventually(e) {
+			c.apply(hold{e: e, queue: true, quota: true, nodes: true})
+		}
 	default:
 		c.wait(e, inQueue, inQuota)
 	}
 }
 
 // mayOvercommit reports whether e may be admitted although its minimum does not fit the nodes now. That is harmless only if it is
-// bound all-or-nothing. A victim would get new pods at once, only to leave them Pending. A gang that waits for permanent pods would
-// keep its share of a limited queue indefinitely.
+// bound all-or-nothing. A victim or a withdrawn gang would get new pods at once, only to leave them Pending. A gang that waits for
+// permanent pods would keep its share of a limited queue indefinitely.
 func (c *cycle) mayOvercommit(e *entry) bool {
-	return !e.oneByOne && e.decided.PreemptedBy == "" && c.cluster.withinOvercommit(e) && (!c.inQueues.isLimited(e) || c.cluster.fitsEventually(e))
+	return !e.oneByOne && e.decided.PreemptedBy == "" && e.decided.Withdrawal.Count == 0 && c.cluster.withinOvercommit(e) &&
+		(!c.inQueues.isLimited(e) || c.cluster.fitsEventually(e))
 }
 
 // grantMinimum charges the unmet minimum of e to every limit.
@@ -321,6 +380,8 @@ func (c *cycle) grantMinimum(e *entry) {
 	}
 	c.grant(e, e.needed, e.reserve)
 	e.stuck = !c.cluster.charge(e, &e.minimum)
+	c.watchMinimum(e)
+	c.guardReleased(e)
 }
 
 func (c *cycle) grant(e *entry, pods []request, reserve Amounts) {
@@ -343,20 +404,19 @@ func (c *cycle) wait(e *entry, inQueue, inQuota string) {
 	default:
 		d.Waits = c.cluster.lacks(e)
 	}
-	// The quota may be used by gated pods that wait behind e, so holding their queue for e would deadlock.
-	if !c.inQuotas.fitsEventually(e) {
+	// Nothing is held for it behind a service. Its quota may be used by gated pods that wait behind it, so a hold would deadlock.
+	if d.Held = false; !c.fitsEventually(e) {
 		return
 	}
 	if inQuota == "" || inQueue != "" {
 		c.inQueues.noteWaiting(e)
 	}
 	switch {
-	case !c.cluster.fitsEventually(e):
 	case inQuota != "":
 		// Only the next gang of a namespace holds its queue too, or a backlog over quota would block the other namespaces.
 		first := c.inQuotas.noteWaiting(e)
 		c.apply(hold{e: e, queue: first && inQueue != ""})
-		c.applyLater(hold{e: e, quota: true, queue: first && inQueue == ""})
+		c.applyLater(hold{e: e, quota: true, queue: first && inQueue == "", firstInQuota: first})
 	case inQueue != "":
 		c.apply(hold{e: e, queue: true})
 	default:
@@ -369,7 +429,10 @@ func (c *cycle) waitForNodes(e *entry) {
 	if len(e.bound) == 0 {
 		e.decided.Shortage = c.cluster.shortage(e)
 	}
-	if !c.preempt(e) && c.cluster.fitsEventually(e) {
+	if c.preempt(e) {
+		return
+	}
+	if e.decided.Held = false; c.cluster.fitsEventually(e) {
 		c.applyLater(hold{e: e, nodes: true})
 	}
 }
@@ -378,15 +441,49 @@ func (c *cycle) waitForNodes(e *entry) {
 type hold struct {
 	e                   *entry
 	queue, quota, nodes bool
+	firstInQuota        bool
 }
 
 func (c *cycle) apply(h hold) {
-	inQueue := h.queue && c.inQueues.hold(h.e)
-	inQuota := h.quota && c.inQuotas.hold(h.e)
-	onNodes := h.nodes && c.cluster.claim(h.e)
-	if (inQueue || inQuota || onNodes) && c.now.Sub(h.e.created) >= passingPeriod {
-		h.e.decided.leading = true
+	e, leads := h.e, lead(0)
+	if h.queue {
+		leads = c.inQueues.hold(e)
 	}
+	if h.quota {
+		c.inQuotas.hold(e)
+	}
+	if h.firstInQuota && (e.previous.lead == leadsAll || c.sharesQuota(e)) {
+		leads = leadsAll
+	}
+	switch {
+	case !h.nodes:
+	case !e.decided.Preempting && c.isGuarded(e, &e.minimum):
+		// It is behind the guard. The next gang is chosen when that is bound, by the shares of that time.
+		if e.previous.Held {
+			e.decided.Held, leads = true, leadsAll
+		}
+	case c.cluster.claim(e):
+		e.decided.Held, leads = e.decided.Held || e.previous.Held || !c.cluster.fits(&e.minimum) || e.stuck, leadsAll
+	}
+	if leads > 0 && c.now.Sub(e.created) >= passingPeriod && (e.decided.lead == 0 || leads < e.decided.lead) {
+		e.decided.lead = leads
+	}
+}
+
+// sharesQuota reports whether gangs of another queue want the quota of e. If none does, e needs no lead to get it.
+func (c *cycle) sharesQuota(e *entry) bool {
+	if c.sharedQuotas == nil {
+		c.sharedQuotas = map[string]bool{}
+		queues := map[string]string{}
+		for _, other := range c.entries {
+			if queue, seen := queues[other.namespace]; !seen {
+				queues[other.namespace] = other.queue
+			} else if queue != other.queue {
+				c.sharedQuotas[other.namespace] = true
+			}
+		}
+	}
+	return c.sharedQuotas[e.namespace]
 }
 
 // applyLater lets gangs of equal priority pass for passingPeriod, so that room does not stay idle while a large gang waits.
@@ -395,16 +492,14 @@ func (c *cycle) applyLater(h hold) {
 		c.apply(h)
 		return
 	}
-	if len(c.deferred) == 0 || h.e.rank.compare(c.topDeferred) > 0 {
-		c.topDeferred = h.e.rank
-	}
+	c.deferredRanks.add(h.e.rank)
 	c.deferred = append(c.deferred, h)
 }
 
 // applyHolds applies the deferred holds of the selected gangs.
 func (c *cycle) applyHolds(selected func(*entry) bool) {
 	deferred := c.deferred
-	c.deferred = nil
+	c.deferred, c.deferredRanks = nil, nil
 	for _, h := range deferred {
 		if selected(h.e) {
 			c.apply(h)
@@ -423,6 +518,16 @@ func (c *cycle) commit() (changed []string) {
 			d.Reason = ReasonPreempted
 			d.Waits = "preempted by " + d.PreemptedBy + ", which has a higher priority; " + cmp.Or(d.Waits, "its pods are being deleted")
 		}
+		if e.unknown != "" {
+			why := &d.Shortage
+			if d.Waits != "" {
+				why = &d.Waits
+			}
+			*why += "; it does not preempt, because admission cannot evaluate its " + e.unknown
+		}
+		if d.Attempts = d.attempts.text(); e.previous.Preempting && !d.Preempting {
+			c.wake(c.now) // its guard ends
+		}
 		if d.Admitted {
 			d.Share = Share{Pods: int32(e.used[corev1.ResourcePods]) + countOf(e.granted), Amounts: Amounts(nil).plus(e.used).plus(e.charged)}
 		}
@@ -434,11 +539,14 @@ func (c *cycle) commit() (changed []string) {
 			}
 		}
 		e.listPods()
+		if d.Attempts != e.previous.Attempts && len(d.Ungated)+len(e.previous.Ungated) > 0 {
+			c.dirty.Insert(e)
+		}
 		if !slices.Equal(d.Evict, e.previous.Evict) || !slices.Equal(d.Withdraw, e.previous.Withdraw) {
 			c.dirty.Insert(e)
 			c.wake(c.now)
 		}
-		c.contended = c.contended || d.Waits != "" || e.stuck || len(e.surplus)+len(e.parked) > 0
+		c.contended = c.contended || d.Waits != "" || e.stuck || len(e.surplus)+len(e.parked)+len(e.starting)+len(e.extra) > 0
 		if e.previous = *d; e.decision == nil || !d.equal(e.decision) {
 			e.decision, changed = new(*d), append(changed, e.key)
 		}
@@ -456,9 +564,9 @@ func (e *entry) listPods() {
 		switch {
 		case !p.released && !p.evicted && !p.withdrawn, !p.counts():
 		case p.evicted:
-			d.Evict, d.EvictedBy = append(d.Evict, uid), e.evictedBy
+			d.Evict, d.EvictedBy, d.Evictor = append(d.Evict, uid), e.evictedBy, e.evictorKey
 		case p.withdrawn:
-			d.Withdraw = append(d.Withdraw, uid)
+			d.Withdraw, d.WithdrawsBound = append(d.Withdraw, uid), d.WithdrawsBound || p.Spec.NodeName != ""
 		case IsGated(p.Pod):
 			d.Release = append(d.Release, uid)
 		}

@@ -43,20 +43,31 @@ type Decision struct {
 	Release []types.UID
 	// Evict lists the preempted pods that are to be deleted.
 	Evict []types.UID
-	// Withdraw lists unscheduled pods that their Volcano Job is to replace, without treating them as evicted.
-	Withdraw []types.UID
+	// Withdraw lists pods that their controller is to replace, without treating them as evicted. A pod that has been bound since the
+	// decision is spared, unless WithdrawsBound is true.
+	Withdraw       []types.UID
+	WithdrawsBound bool
+	// Evictor is the key of the PodGroup that Evict frees room for, if this leader has decided that.
+	Evictor string
+	// Attempts is the value of AttemptsKey, or "".
+	Attempts string
 
-	admittedAt     time.Time
-	reserved       Amounts   // the part of spec.minResources that was admitted
-	waitingSince   time.Time // for its next pod, after the earlier ones have finished
-	protectedUntil time.Time // until then, surplus stays away from the room that it has freed
-	leading        bool      // it is next in some limit, and has waited for passingPeriod
-	preempting     bool      // it waits for the pods that it has preempted
+	attempts
+	admittedAt      time.Time
+	reserved        Amounts   // the part of spec.minResources that was admitted
+	waitingSince    time.Time // for its next pod, after the earlier ones have finished
+	lead            lead      // it is next in some limit, and has waited for passingPeriod
+	preemptingSince time.Time
+
+	// The clocks of watchMinimum and watchSurplus, and the progress at which they were last read.
+	unboundSince, surplusSince time.Time
+	steps, surplusPods         int32
 }
 
 // Verdict is the part of a Decision that the PodGroup's status reports.
 type Verdict struct {
 	Admitted bool
+	Position Position
 	// Waits says why the group does not get its minimum. Reason is set where it is not ReasonNotEnoughResources.
 	Waits, Reason string
 	// Shortage says which resource the nodes lack for pods that were released.
@@ -64,11 +75,13 @@ type Verdict struct {
 	// Incomplete says which plain pods must be created before the group can start.
 	Incomplete string
 	// PreemptedBy names the preemptor of the whole group, until the group is admitted again. EvictedBy names that of Evict.
+	// Like every message, they do not name a workload of another namespace.
 	PreemptedBy, EvictedBy string
 }
 
 func (d *Decision) equal(other *Decision) bool {
-	return d.Verdict == other.Verdict && d.preempting == other.preempting && d.Share.Pods == other.Share.Pods &&
+	return d.Verdict == other.Verdict && d.Attempts == other.Attempts && d.WithdrawsBound == other.WithdrawsBound &&
+		d.Share.Pods == other.Share.Pods &&
 		maps.Equal(d.Share.Amounts, other.Share.Amounts) && maps.Equal(d.reserved, other.reserved) &&
 		maps.EqualFunc(d.Create, other.Create, slices.Equal) && maps.EqualFunc(d.CreateGated, other.CreateGated, slices.Equal) &&
 		slices.Equal(d.Release, other.Release) && slices.Equal(d.Evict, other.Evict) && slices.Equal(d.Withdraw, other.Withdraw)
@@ -78,7 +91,10 @@ func (d *Decision) equal(other *Decision) bool {
 type Grant map[string][]Span
 
 // Span is a range of pod indexes.
-type Span struct{ First, Count int32 }
+type Span struct {
+	First int32 `json:"first"`
+	Count int32 `json:"count"`
+}
 
 // Has reports whether g lists that pod.
 func (g Grant) Has(task string, index int) bool { return g.covers(task, Span{int32(index), 1}) }
@@ -134,6 +150,8 @@ type request struct {
 	pod   *pod // nil if the pods are missing
 	task  string
 	first int32
+	// completesPartition is true for a surplus pod whose partition is partly bound. Its Job would replace it at once.
+	completesPartition bool
 }
 
 func usageOf(requests []request) Amounts {
@@ -172,10 +190,13 @@ func (u unit) slice(skip, n int32) []request {
 type plan struct {
 	used, bound Amounts // by the released pods that are neither finished nor terminating; by those of them that have a node
 	evicting    Amounts // the part of used that belongs to preempted pods
-	active      int32   // released pods, except those that are about to be deleted
-	finished    bool    // some pod of a Volcano Job has finished
-	progressed  bool    // some pod counts towards the minimum although it has finished
-	replacing   bool    // a pod that ran is about to be replaced
+	withdrawing Amounts // the part that belongs to other pods that are about to be deleted
+	permanent   Amounts // the part that admission cannot expect to be freed
+	occupied    occupancy
+	active      int32 // released pods, except those that are about to be deleted
+	finished    bool  // some pod of a Volcano Job has finished
+	progressed  bool  // some pod counts towards the minimum although it has finished
+	replacing   bool  // a pod that ran is about to be replaced
 
 	// starting and extra are the released pods without a node: those of the minimum, and the others.
 	starting, extra []request
@@ -185,11 +206,17 @@ type plan struct {
 	need              Amounts // of needed and reserve
 	minimum           demand  // of starting, needed and reserve
 
+	// misplaced are released pods that cannot be scheduled as they are, and must be replaced with gated ones.
+	misplaced []*pod
+
 	surplus []unit
 	// preferred is the number of active pods up to which surplus comes before the minimums of other groups.
 	preferred int32
 	// parked are surplus pods that cannot start. The missing ones are created with Gate.
 	parked []unit
+
+	// awaitsDependency is true if needed only has pods of tasks that cannot be created yet.
+	awaitsDependency bool
 
 	gated      string // says which scheduling gate holds the minimum back
 	incomplete string

@@ -15,8 +15,9 @@ import (
 type Task struct {
 	Name string
 	PodSet
-	Min           int32 // how many of its pods belong to the Job's minimum
-	PartitionSize int32 // at least 1
+	Min           int32             // how many of its pods belong to the Job's minimum
+	PartitionSize int32             // at least 1
+	Labels        map[string]string // that all its pods have
 }
 
 // Job describes the pods that a Volcano Job will create.
@@ -37,6 +38,13 @@ type Job struct {
 	Startable func([]*corev1.Pod) map[string]bool
 	// Restarts reports whether a policy will replace a failed pod.
 	Restarts func(*corev1.Pod) bool
+	// TimesEviction reports whether a pod carries the timer of a PodEvicted policy, which its replacement would lose.
+	TimesEviction func(*corev1.Pod) bool
+}
+
+// task returns the task of that name, which must exist.
+func (j *Job) task(name string) *Task {
+	return &j.Tasks[slices.IndexFunc(j.Tasks, func(t Task) bool { return t.Name == name })]
 }
 
 type slotState int
@@ -60,8 +68,10 @@ type taskPlan struct {
 	*Task
 	shape     *shape
 	startable bool
-	slots     []slot // up to the highest index in use
-	placed    int32  // bound or finished
+	ungated   Grant           // pods that are created without the template's scheduling gates
+	plainSpec *corev1.PodSpec // the template without them
+	slots     []slot          // up to the highest index in use
+	placed    int32           // bound or finished
 	starting  []request
 	units     []unit // not released, by index
 }
@@ -95,6 +105,7 @@ func (s *State) planJob(e *entry) {
 	}) {
 		e.starting, e.extra = append(e.starting, e.extra...), nil
 	}
+	e.awaitsDependency = !slices.ContainsFunc(e.needed, isStartable)
 	for _, r := range e.needed {
 		if gate := otherGate(r.Spec); gate != "" && isStartable(r) {
 			e.gated = gatedMessage(fmt.Sprintf("task %q", r.task), gate)
@@ -130,7 +141,9 @@ func (s *State) fillSlots(e *entry) []*taskPlan {
 	tasks, byName := make([]*taskPlan, len(e.Job.Tasks)), make(map[string]*taskPlan, len(e.Job.Tasks))
 	for i := range tasks {
 		t := &e.Job.Tasks[i]
-		tasks[i] = &taskPlan{Task: t, shape: s.nodes.shapeOf(t.Usage, t.Spec), startable: startable == nil || startable[t.Name]}
+		shape := s.nodes.shapeOf(t.Usage, t.Spec, e.selectorOf(t.Spec, t.Labels))
+		tasks[i] = &taskPlan{Task: t, shape: shape, startable: startable == nil || startable[t.Name]}
+		tasks[i].ungate(e.previous.Ungated)
 		byName[t.Name] = tasks[i]
 	}
 	for _, p := range e.pods {
@@ -148,9 +161,9 @@ func (s *State) fillSlots(e *entry) []*taskPlan {
 			t.fill(index, slot{slotBound, p})
 		case !p.counts():
 			t.fill(index, slot{slotHeld, p})
-		case !s.requestFor(t, p).shape.placeable, otherGate(&p.Spec) != "" && otherGate(t.Spec) != "":
+		case !s.requestFor(e, t, p).shape.placeable, otherGate(&p.Spec) != "" && otherGate(t.Spec) != "":
 			// A gate cannot be added to a pod, so it would count for as long as it exists. Its replacement gets Gate.
-			p.withdrawn = true
+			e.misplaced = append(e.misplaced, p)
 		default:
 			t.fill(index, slot{slotStarting, p})
 		}
@@ -163,6 +176,18 @@ func (s *State) fillSlots(e *entry) []*taskPlan {
 	return tasks
 }
 
+// ungate gives each pod of t in ungated a slot, so that it is not requested together with pods that have the template's gates.
+func (t *taskPlan) ungate(ungated Grant) {
+	spans := ungated[t.Name]
+	if len(spans) == 0 || t.Count == 0 {
+		return
+	}
+	t.ungated, t.plainSpec = ungated, new(*t.Spec)
+	t.plainSpec.SchedulingGates = nil
+	last := spans[len(spans)-1]
+	t.fill(int(min(last.First+last.Count, t.Count))-1, slot{})
+}
+
 func (t *taskPlan) fill(index int, s slot) {
 	if index >= len(t.slots) {
 		t.slots = append(t.slots, make([]slot, index+1-len(t.slots))...)
@@ -172,17 +197,21 @@ func (t *taskPlan) fill(index int, s slot) {
 
 // requestFor returns the request for an existing pod of t. The template decides where it fits, so that the verdict does not change
 // when the pod is created. But if the template fits nowhere the pod decides: an admission plugin may have added a toleration.
-func (s *State) requestFor(t *taskPlan, p *pod) request {
+func (s *State) requestFor(e *entry, t *taskPlan, p *pod) request {
 	r := request{PodSet: PodSet{Count: 1, Usage: p.usage.all, Spec: &p.Spec}, shape: t.shape, pod: p}
 	if !t.shape.placeable {
-		r = s.nodes.requestOf(p)
+		r = s.nodes.requestOf(e, p)
 	}
 	r.task = t.Name
 	return r
 }
 
 func (t *taskPlan) missing(first, count int32) request {
-	return request{PodSet: PodSet{Count: count, Usage: t.Usage, Spec: t.Spec}, shape: t.shape, task: t.Name, first: first}
+	spec := t.Spec
+	if t.ungated.covers(t.Name, Span{first, count}) {
+		spec = t.plainSpec
+	}
+	return request{PodSet: PodSet{Count: count, Usage: t.Usage, Spec: spec}, shape: t.shape, task: t.Name, first: first}
 }
 
 // collectUnits groups the unreleased pods of t by partition. The rest of a partition that has an active pod is needed.
@@ -191,6 +220,8 @@ func (s *State) collectUnits(e *entry, t *taskPlan) {
 	for ; int(first) < len(t.slots); first += size {
 		var pods []request
 		active, end := false, min(first+size, t.Count)
+		isBound := func(s slot) bool { return s.state == slotBound }
+		partlyBound := slices.ContainsFunc(t.slots[first:min(int(end), len(t.slots))], isBound)
 		for i := first; i < end; i++ {
 			var at slot
 			if int(i) < len(t.slots) {
@@ -200,10 +231,12 @@ func (s *State) collectUnits(e *entry, t *taskPlan) {
 			case slotMissing:
 				pods = appendMissing(pods, t.missing(i, 1))
 			case slotHeld:
-				pods = append(pods, s.requestFor(t, at.pod))
+				pods = append(pods, s.requestFor(e, t, at.pod))
 			case slotStarting:
 				if at.pod != nil {
-					t.starting = append(t.starting, s.requestFor(t, at.pod))
+					r := s.requestFor(e, t, at.pod)
+					r.completesPartition = partlyBound
+					t.starting = append(t.starting, r)
 				} else {
 					t.starting = append(t.starting, t.missing(i, 1))
 				}
@@ -233,7 +266,7 @@ func (s *State) collectUnits(e *entry, t *taskPlan) {
 }
 
 func appendMissing(pods []request, r request) []request {
-	if n := len(pods); n > 0 && pods[n-1].pod == nil && pods[n-1].first+pods[n-1].Count == r.first {
+	if n := len(pods); n > 0 && pods[n-1].pod == nil && pods[n-1].Spec == r.Spec && pods[n-1].first+pods[n-1].Count == r.first {
 		pods[n-1].Count += r.Count
 		return pods
 	}
@@ -243,7 +276,8 @@ func appendMissing(pods []request, r request) []request {
 func (t *taskPlan) appendUnit(u unit) {
 	isMissing := func(u unit) bool { return len(u.pods) == 1 && u.pods[0].pod == nil }
 	if n := len(t.units); n > 0 && isMissing(u) && isMissing(t.units[n-1]) {
-		if last, r := &t.units[n-1], u.pods[0]; last.pods[0].Count == r.Count && last.pods[0].first+last.times*r.Count == r.first {
+		last, r := &t.units[n-1], u.pods[0]
+		if last.pods[0].Spec == r.Spec && last.pods[0].Count == r.Count && last.pods[0].first+last.times*r.Count == r.first {
 			last.times += u.times
 			return
 		}
@@ -267,6 +301,9 @@ func (e *entry) chooseMinimum(tasks []*taskPlan) {
 	}
 	for _, t := range tasks {
 		n := min(max(want, 0), int32(len(t.starting)))
+		for i := range n {
+			t.starting[i].completesPartition = false // only surplus pods are replaced without admission
+		}
 		e.starting, e.extra, want = append(e.starting, t.starting[:n]...), append(e.extra, t.starting[n:]...), want-n
 		for _, r := range e.needed {
 			if r.task == t.Name {
@@ -307,7 +344,7 @@ func (e *entry) take(tasks []*taskPlan, want int32, eligible func(*taskPlan, uni
 func (s *State) spareOfJob(e *entry) [][]*pod {
 	var spare [][]*pod
 	var keep int32
-	tasks, keptAny := s.fillSlots(&entry{Group: e.Group, pods: e.pods}), false
+	tasks, keptAny := s.fillSlots(&entry{Group: e.Group, namespace: e.namespace, pods: e.pods}), false
 	owed := func(t *taskPlan) int32 {
 		n := t.Min
 		for _, at := range t.slots {

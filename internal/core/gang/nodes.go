@@ -55,12 +55,15 @@ type node struct {
 	name   string
 	object *corev1.Node // nil if only pods refer to it
 	pools  []*pool
+	// hasHostname is true if it has the label without which no one-per-node constraint applies to it.
+	hasHostname bool
 }
 
 // pool is the nodes that one combination of node name, selector, affinity and tolerations allows.
 type pool struct {
 	room
 	accepts  func(*corev1.Node) bool
+	nodeName string  // that its pods name, or ""
 	nodes    []*node // by name
 	promised Amounts // to overcommitted gangs, in the current cycle
 }
@@ -70,6 +73,8 @@ type shape struct {
 	id    int
 	pool  *pool
 	needs []amount
+	// selector is the number of the pods' one-per-node selector within their gang, or 0.
+	selector int
 	// placeable is true if some node could hold the pod when empty.
 	placeable bool
 
@@ -167,6 +172,7 @@ func (v *inventory) replace(n *node, object *corev1.Node) {
 		return
 	}
 	n.allocatable = AmountsOf(object.Status.Allocatable).atMostEach(maxNodeAmount)
+	_, n.hasHostname = object.Labels[corev1.LabelHostname]
 	n.update()
 	v.all.offer(n)
 	for _, p := range v.pools {
@@ -195,13 +201,14 @@ func (p *pool) include(n *node, sign int64) {
 }
 
 // shapeOf returns the cached shape of a pod.
-func (v *inventory) shapeOf(usage Amounts, spec *corev1.PodSpec) *shape {
+func (v *inventory) shapeOf(usage Amounts, spec *corev1.PodSpec, selector int) *shape {
 	constraints := corev1.PodSpec{NodeName: spec.NodeName, NodeSelector: spec.NodeSelector, Tolerations: spec.Tolerations}
 	if spec.Affinity != nil && spec.Affinity.NodeAffinity != nil {
 		constraints.Affinity = &corev1.Affinity{NodeAffinity: spec.Affinity.NodeAffinity}
 	}
 	key, _ := json.Marshal(&constraints) // API types always have an encoding
 	poolKey := string(key)
+	key = strconv.AppendInt(key, int64(selector), 10)
 	for _, name := range usage.names() {
 		key = strconv.AppendInt(append(append(append(key, ' '), name...), '='), usage[name], 10)
 	}
@@ -209,21 +216,21 @@ func (v *inventory) shapeOf(usage Amounts, spec *corev1.PodSpec) *shape {
 		return s
 	}
 	if v.pools[poolKey] == nil {
-		v.pools[poolKey] = &pool{room: newRoom(), accepts: v.Filter(&constraints)}
+		v.pools[poolKey] = &pool{room: newRoom(), accepts: v.Filter(&constraints), nodeName: spec.NodeName}
 		for _, n := range v.all.nodes {
 			v.pools[poolKey].offer(n)
 		}
 	}
-	s := &shape{id: len(v.shapes), pool: v.pools[poolKey], needs: usage.onNodes(), version: -1, cycle: -1}
+	s := &shape{id: len(v.shapes), pool: v.pools[poolKey], needs: usage.onNodes(), selector: selector, version: -1, cycle: -1}
 	s.placeable = !v.limits() || v.holds(s, whenEmpty, 1)
 	v.shapes[string(key)] = s
 	return s
 }
 
-// requestOf returns the request for an existing pod.
-func (v *inventory) requestOf(p *pod) request {
+// requestOf returns the request for an existing pod of e.
+func (v *inventory) requestOf(e *entry, p *pod) request {
 	if p.shape == nil || p.shapeEpoch != v.epoch {
-		p.shape, p.shapeEpoch = v.shapeOf(p.usage.all, &p.Spec), v.epoch
+		p.shape, p.shapeEpoch = v.shapeOf(p.usage.all, &p.Spec, e.selectorOf(&p.Spec, p.Labels)), v.epoch
 	}
 	return request{PodSet: PodSet{Count: 1, Usage: p.usage.all, Spec: &p.Spec}, shape: p.shape, pod: p}
 }

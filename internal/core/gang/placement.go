@@ -54,6 +54,14 @@ type demand struct {
 	// pools holds the sum for each pool. The first is that of all nodes, which includes reserved.
 	pools    []poolNeed
 	reserved Amounts // for pods that do not exist yet, and so have no shape
+	occupied occupancy
+	// drained caches clusterLimits.fitsEventually for the gangs that share this demand and have no bound pod.
+	drained *cachedFit
+}
+
+type cachedFit struct {
+	cycle int
+	fits  bool
 }
 
 type shapeCount struct {
@@ -67,7 +75,7 @@ type poolNeed struct {
 }
 
 func (v *inventory) demandOf(requests []request, reserved Amounts) demand {
-	d, position := demand{reserved: reserved}, map[*shape]int{}
+	d, position := demand{reserved: reserved, drained: &cachedFit{}}, map[*shape]int{}
 	for _, r := range requests {
 		if i, ok := position[r.shape]; ok {
 			d.shapes[i].count += int64(r.Count)
@@ -99,7 +107,7 @@ type minimum struct {
 // minimumOf returns the minimum of a plan. Gangs that have no pods yet share equal values, which keeps a backlog in the CPU's cache.
 func (v *inventory) minimumOf(p *plan) minimum {
 	var key []byte
-	shared := len(p.starting)+len(p.reserve) == 0
+	shared := len(p.starting)+len(p.reserve)+len(p.bound) == 0 // what fits beside its bound pods says nothing about another gang
 	for i := 0; shared && i < len(p.needed); i++ {
 		key, shared = fmt.Appendf(key, "%d*%d,", p.needed[i].shape.id, p.needed[i].Count), p.needed[i].pod == nil
 	}
@@ -147,6 +155,17 @@ func (n *node) fit(v view, needs []amount, extra Amounts) int64 {
 	return count
 }
 
+// fitOn returns how many pods of s fit n, when extra is free in addition and other pods take the spots in occupied.
+func (s *shape) fitOn(n *node, v view, extra Amounts, occupied occupancy) int64 {
+	switch {
+	case s.selector == 0 || !n.hasHostname:
+		return n.fit(v, s.needs, extra)
+	case occupied[spot{n, s.selector}] > 0:
+		return 0
+	}
+	return min(1, n.fit(v, s.needs, extra))
+}
+
 // holds reports whether count pods of s fit. Each node is examined at most once per shape and view after a failure, which keeps a
 // cycle from costing nodes times waiting gangs.
 func (v *inventory) holds(s *shape, w view, count int64) bool {
@@ -164,7 +183,7 @@ func (v *inventory) holds(s *shape, w view, count int64) bool {
 	}
 	var sum int64
 	for i := s.start(w); i < len(s.pool.nodes) && sum < count; i++ {
-		if sum += s.pool.nodes[i].fit(w, s.needs, nil); sum == 0 && w == atPresent {
+		if sum += s.fitOn(s.pool.nodes[i], w, nil, nil); sum == 0 && w == atPresent {
 			s.cursor = i + 1
 		}
 	}
@@ -184,7 +203,7 @@ func (s *shape) start(w view) int {
 	return 0
 }
 
-// mayFit reports whether d passes the checks that need no trial. They are exact if d has one shape.
+// mayFit reports whether d passes the checks that need no trial. They are exact if d has one shape and no occupied spots.
 func (v *inventory) mayFit(d *demand, w view) bool {
 	if p, _ := d.short(w); p != nil {
 		return false
@@ -197,7 +216,7 @@ func (v *inventory) fits(d *demand, w view) bool {
 	if !v.mayFit(d, w) {
 		return false
 	}
-	if len(d.shapes) <= 1 {
+	if len(d.shapes) <= 1 && len(d.occupied) == 0 {
 		return true
 	}
 	_, ok := v.place(d, w, nil)
@@ -217,6 +236,7 @@ func (v *inventory) place(d *demand, w view, freed placement) (_ placement, comp
 		})
 	}
 	taken, complete := placement{}, true
+	var spots occupancy // that the pods of d take
 	for _, s := range shapes {
 		left, first := s.count, 0
 		if freed == nil {
@@ -233,7 +253,16 @@ func (v *inventory) place(d *demand, w view, freed placement) (_ placement, comp
 				extra = Amounts(nil).plus(extra)
 				extra.Add(taken[n], -1)
 			}
-			if count := min(left, n.fit(w, s.needs, extra)); count > 0 {
+			if spots[spot{n, s.selector}] > 0 {
+				continue
+			}
+			if count := min(left, s.fitOn(n, w, extra, d.occupied)); count > 0 {
+				if s.selector > 0 && n.hasHostname && len(shapes) > 1 {
+					if spots == nil {
+						spots = occupancy{}
+					}
+					spots[spot{n, s.selector}]++
+				}
 				if taken[n] == nil {
 					taken[n] = Amounts{}
 				}

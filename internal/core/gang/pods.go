@@ -56,7 +56,7 @@ func (s *State) planPods(e *entry) {
 	}
 	requests := func(pods []*corev1.Pod) (all []request) {
 		for _, p := range pods {
-			all = append(all, s.nodes.requestOf(e.pods[p.UID]))
+			all = append(all, s.nodes.requestOf(e, e.pods[p.UID]))
 		}
 		return all
 	}
@@ -178,7 +178,7 @@ func (s *State) sortMembers(e *entry) members {
 	var active, unplaceable []*corev1.Pod
 	for _, p := range e.pods {
 		switch {
-		case p.DeletionTimestamp != nil || p.evicted:
+		case p.DeletionTimestamp != nil || p.evicted || p.withdrawn:
 			m.terminating = m.terminating || p.Spec.NodeName != "" && !podstate.IsFinished(p.Pod)
 		case !podstate.IsFinished(p.Pod):
 			active = append(active, p.Pod)
@@ -201,7 +201,7 @@ func (s *State) sortMembers(e *entry) members {
 			m.released = append(m.released, object)
 		case otherGate(&p.Spec) != "":
 			m.gated = append(m.gated, object)
-		case s.nodes.requestOf(p).shape.placeable:
+		case s.nodes.requestOf(e, p).shape.placeable:
 			m.held = append(m.held, object)
 		default:
 			unplaceable = append(unplaceable, object)

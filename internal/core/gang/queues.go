@@ -3,10 +3,14 @@
 package gang
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
+
+	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 )
 
 // Queue is a Volcano queue as admission sees it.
@@ -20,6 +24,8 @@ type Queue struct {
 	Preempts bool
 	// Capability limits the queue together with its descendants. Resources that it does not name are unlimited.
 	Capability Amounts
+	// MinWaitingTime is the value of MinWaitingTimeKey, or 0.
+	MinWaitingTime time.Duration
 }
 
 // queueTree maps a queue's name to the queue followed by its ancestors.
@@ -30,6 +36,35 @@ type queueNode struct {
 	limited []corev1.ResourceName
 	members []string // the queue and its descendants
 	behind  string   // the message for gangs that wait behind others
+	// path leads from the top of the hierarchy to the queue. It omits root, which is the parent of a queue that names none.
+	path []*queueNode
+	tier *tier
+}
+
+// tier is the priority of a queue within the hierarchy. Siblings of equal priority without children share one.
+type tier struct {
+	above    []*queueNode // the path to the parent
+	priority int32
+}
+
+// compare is positive if t is the higher priority. The first level at which two queues differ decides, so that a child cannot
+// raise itself above the siblings of its parent. The tier of a queue that does not exist is nil.
+func (t *tier) compare(other *tier) int {
+	if t == other || t == nil || other == nil {
+		return 0
+	}
+	level := 0
+	for level < len(t.above) && level < len(other.above) && t.above[level] == other.above[level] {
+		level++
+	}
+	return cmp.Compare(t.priorityAt(level), other.priorityAt(level))
+}
+
+func (t *tier) priorityAt(level int) int32 {
+	if level < len(t.above) {
+		return t.above[level].Priority
+	}
+	return t.priority
 }
 
 func newQueueTree(queues []Queue) queueTree {
@@ -45,14 +80,38 @@ func newQueueTree(queues []Queue) queueTree {
 			tree[name], q.members = append(tree[name], q), append(q.members, name)
 		}
 	}
+	tree.arrange()
 	return tree
 }
 
-func (t queueTree) priority(name string) int32 {
-	if chain := t[name]; chain != nil {
-		return chain[0].Priority
+// arrange sets the path and the tier of every queue.
+func (t queueTree) arrange() {
+	type place struct {
+		parent   *queueNode
+		priority int32
 	}
-	return 0
+	tiers := map[place]*tier{}
+	for _, chain := range t {
+		q := chain[0]
+		for _, ancestor := range slices.Backward(chain) {
+			if ancestor.Name != batch.RootQueue {
+				q.path = append(q.path, ancestor)
+			}
+		}
+		if len(chain) > 1 && chain[len(chain)-1].Parent != "" && slices.Contains(chain[len(chain)-1].members, chain[len(chain)-1].Parent) {
+			q.path = q.path[max(0, len(q.path)-1):] // parents that form a cycle have no top
+		}
+		own := &tier{above: q.path} // the gangs of a parent rank like a child of priority 0
+		if n := len(q.path); n > 0 && len(q.members) == 1 {
+			own = &tier{above: q.path[:n-1], priority: q.Priority}
+		}
+		at := place{priority: own.priority}
+		if n := len(own.above); n > 0 {
+			at.parent = own.above[n-1]
+		}
+		tiers[at] = cmp.Or(tiers[at], own)
+		q.tier = tiers[at]
+	}
 }
 
 // queueLimits tracks the queues during one cycle.
@@ -66,9 +125,11 @@ type queueUsage struct {
 	*queueNode
 	used, held Amounts  // of the limited resources, with the descendants
 	promised   Amounts  // the part of held that is for preemptors
-	holder     *rank    // the highest of the other gangs for which room is held, or nil
+	permanent  Amounts  // the part of used that admission cannot expect to be freed
+	suspended  Amounts  // the part of used that recheckLimits has not confirmed
+	holders    ranks    // of the other gangs for which room is held
 	granted    []*entry // in this cycle, with the descendants
-	rankings   map[corev1.ResourceName]*ranking
+	rankings   rankings
 
 	// These cover only the queue itself.
 	charged  Amounts // in this cycle
@@ -76,6 +137,8 @@ type queueUsage struct {
 	// waiting is true once a gang waits, and full once room is held for one.
 	waiting, full bool
 	described     int // gangs whose message has the current figures
+	// queued counts the gangs that wait. position is that of the last, rounded.
+	queued, position Position
 }
 
 func newQueueLimits(s *State) *queueLimits {
@@ -90,11 +153,12 @@ func (l *queueLimits) chain(name string) []*queueUsage {
 	}
 	for _, q := range l.state.queues[name] {
 		if l.usage[q] == nil {
-			l.usage[q] = &queueUsage{queueNode: q, used: Amounts{}, held: Amounts{}}
+			l.usage[q] = &queueUsage{queueNode: q, used: Amounts{}, held: Amounts{}, permanent: Amounts{}, suspended: Amounts{}}
 			for _, resource := range q.limited {
 				for _, member := range q.members {
 					if ledger := l.state.byQueue[member]; ledger != nil {
 						l.usage[q].used[resource] = saturated(l.usage[q].used[resource], ledger.used[resource])
+						l.usage[q].permanent[resource] = saturated(l.usage[q].permanent[resource], ledger.permanent[resource])
 					}
 				}
 			}
@@ -141,30 +205,56 @@ func (l *queueLimits) charge(e *entry, amounts Amounts) {
 	e.charged = e.charged.plus(amounts)
 }
 
-// hold keeps room for the minimum of a waiting gang, so that later gangs pass only if they cannot delay it. It reports whether the
-// gang is the first for which its queues hold room.
-func (l *queueLimits) hold(e *entry) (first bool) {
-	first = l.isLimited(e)
+// suspend takes released pods out of the usage that exceeded sees, or puts them back if sign is -1.
+func (l *queueLimits) suspend(e *entry, usage Amounts, sign int64) {
+	for _, q := range l.of(e) {
+		for _, name := range q.limited {
+			q.suspended[name] = saturated(q.suspended[name], sign*usage[name])
+		}
+	}
+}
+
+// exceeded says why suspended pods are beyond a capability.
+func (l *queueLimits) exceeded(e *entry, usage Amounts) string {
+	for _, q := range l.of(e) {
+		for _, name := range q.limited {
+			if used, limit := q.used[name]-q.suspended[name], q.Capability[name]; usage[name] > 0 && saturated(used, usage[name]) > limit {
+				return fmt.Sprintf("needs %s at once, and queue %q has %s of %s left", words(name, usage[name]), q.Name,
+					number(name, max(0, limit-used)), number(name, limit))
+			}
+		}
+	}
+	return ""
+}
+
+// hold keeps room for the minimum of a waiting gang, so that later gangs pass only if they cannot delay it. If the gang is the first
+// to wait for a capability, it leads among the queues that share that, and only there: a queue that is at its own capability, or
+// has one that it never reaches, would otherwise take every freed node from queues of higher weight.
+func (l *queueLimits) hold(e *entry) (leads lead) {
 	for i, q := range l.of(e) {
 		if q.full = q.full || i == 0; len(q.limited) == 0 {
 			continue
 		}
-		first = first && q.holder == nil
+		if len(q.holders) == 0 && !q.fits(e.need) {
+			leads = lead(len(q.path) + 1)
+		}
 		for _, name := range q.limited {
 			q.held[name] = saturated(q.held[name], e.need[name])
 		}
-		if e.decided.preempting {
+		if e.decided.Preempting {
 			q.promised = q.promised.plus(e.need)
-		} else if q.holder == nil || e.rank.compare(*q.holder) > 0 {
-			q.holder = new(e.rank)
+		} else {
+			q.holders.add(e.rank)
 		}
 	}
-	return first
+	return leads
 }
 
 // isHeldAgainst reports whether e lacks room that is held for a gang of higher priority.
 func (l *queueLimits) isHeldAgainst(e *entry) bool {
-	return slices.ContainsFunc(l.of(e), func(q *queueUsage) bool { return q.holder != nil && q.holder.compare(e.rank) > 0 && !q.fits(e.need) })
+	return slices.ContainsFunc(l.of(e), func(q *queueUsage) bool {
+		return slices.ContainsFunc(q.holders, func(r rank) bool { return r.stopsPreemption(e.rank) }) && !q.fits(e.need)
+	})
 }
 
 func (l *queueLimits) noteWaiting(e *entry) {
@@ -201,11 +291,17 @@ func (l *queueLimits) rejects(e *entry) string {
 	return ""
 }
 
-// fitsAlone reports whether the rest of e's minimum fits its queue together with e's own pods.
-func (l *queueLimits) fitsAlone(e *entry) bool {
-	return !slices.ContainsFunc(l.of(e), func(q *queueUsage) bool {
-		return slices.ContainsFunc(q.limited, func(name corev1.ResourceName) bool { return saturated(e.used[name], e.need[name]) > q.Capability[name] })
-	})
+// fitsEventually reports whether the rest of e's minimum fits its queue together with e's own pods and those of services.
+func (l *queueLimits) fitsEventually(e *entry) bool {
+	for _, q := range l.of(e) {
+		for _, name := range q.limited {
+			stays := saturated(q.permanent[name]-e.permanent[name], e.used[name]-e.evicting[name]-e.withdrawing[name])
+			if need := e.need[name]; need > 0 && saturated(stays, need) > q.Capability[name] {
+				return false
+			}
+		}
+	}
+	return true
 }
 
 // deficit returns how much of each resource a preemptor must free in its queue. Room that is held for gangs that do not preempt is
@@ -270,7 +366,8 @@ func (l *queueLimits) lacks(e *entry, more Amounts) string {
 }
 
 func (l *queueLimits) describeHolders(e *entry, q *queueUsage, name corev1.ResourceName) string {
-	if q.rankings[name] == nil {
+	key := rankingKey{e.namespace, name}
+	if q.rankings[key] == nil {
 		var sources []map[string]int64
 		for _, member := range q.members {
 			if ledger := l.state.byQueue[member]; ledger != nil {
@@ -278,28 +375,15 @@ func (l *queueLimits) describeHolders(e *entry, q *queueUsage, name corev1.Resou
 			}
 		}
 		if q.rankings == nil {
-			q.rankings = map[corev1.ResourceName]*ranking{}
+			q.rankings = rankings{}
 		}
-		q.rankings[name] = newRanking(sources...)
+		q.rankings[key] = newRanking(e.namespace, sources...)
 	}
 	granted := make(map[string]int64, len(q.granted))
 	for _, other := range q.granted {
 		granted[other.name] += other.charged[name]
 	}
-	return q.rankings[name].describe(e.name, granted)
-}
-
-// weightedShare returns the dominant share of a queue divided by its weight.
-func (l *queueLimits) weightedShare(name string) float64 {
-	chain := l.chain(name)
-	if chain == nil {
-		return 0
-	}
-	var used Amounts
-	if ledger := l.state.byQueue[name]; ledger != nil {
-		used = ledger.used
-	}
-	return l.dominantShare(name, used, chain[0].charged) / float64(max(1, chain[0].Weight))
+	return q.rankings[key].describe(e.name, granted)
 }
 
 // dominantShare returns the largest fraction of any resource of the cluster that used and charged take together. If the nodes are

@@ -131,8 +131,9 @@ type quotaLimits struct {
 // quotaUsage is a quota whose Used includes the pods that are granted, and the room that is held for waiting gangs.
 type quotaUsage struct {
 	Quota
-	permanent     Amounts
-	waiting, held bool
+	permanent Amounts
+	waiting   bool
+	overdrawn Amounts // by how much status.used exceeds a limit that was lowered
 }
 
 func newQuotaLimits(s *State) *quotaLimits {
@@ -152,7 +153,7 @@ func (l *quotaLimits) of(e *entry) []*quotaUsage {
 	}
 	for _, object := range objects {
 		q := &quotaUsage{Quota: QuotaOf(object, active)}
-		q.permanent = q.Cost(permanent)
+		q.permanent, q.overdrawn = q.Cost(permanent), AmountsOf(object.Status.Used).beyond(q.Hard)
 		l.byNamespace[e.namespace] = append(l.byNamespace[e.namespace], q)
 	}
 	return l.byNamespace[e.namespace]
@@ -191,13 +192,30 @@ func (l *quotaLimits) charge(e *entry, requests []request, reserve Amounts) {
 	}
 }
 
-// hold keeps room for the minimum of a waiting gang, and reports whether it is the first for which its quotas do.
-func (l *quotaLimits) hold(e *entry) (first bool) {
+// hold keeps room for the minimum of a waiting gang.
+func (l *quotaLimits) hold(e *entry) {
 	for i, q := range l.of(e) {
 		q.Used.Add(l.minimumCost(e)[i], 1)
-		first, q.held = !q.held, true
 	}
-	return first
+}
+
+// exceeded says why existing pods must go, if their quota was lowered below its usage. It counts on their withdrawal.
+func (l *quotaLimits) exceeded(e *entry, requests []request) string {
+	for _, q := range l.of(e) {
+		if len(q.overdrawn) == 0 {
+			continue
+		}
+		var pods PodSets
+		for _, r := range requests {
+			pods = append(pods, r.PodSet)
+		}
+		cost := q.Cost(pods)
+		if slices.ContainsFunc(q.limited, func(name corev1.ResourceName) bool { return cost[name] > 0 && q.overdrawn[name] > 0 }) {
+			q.overdrawn = q.overdrawn.beyond(cost)
+			return q.Lacks(cost)
+		}
+	}
+	return ""
 }
 
 // noteWaiting reports whether e is the first gang to wait for the quotas of its namespace.

@@ -9,10 +9,12 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
+	"github.com/drover-dev/drover/internal/apis/volcano/scheduling"
 )
 
 const (
@@ -29,6 +31,11 @@ type Options struct {
 	Overcommit float64
 	// Filter returns a function that reports whether a node's name, labels and taints allow a pod.
 	Filter func(*corev1.PodSpec) func(*corev1.Node) bool
+	// Timeout is how long kube-scheduler may reject a gang before its share is withdrawn. 0 selects DefaultTimeout, or
+	// AutoscalerTimeout while the nodes are not checked.
+	Timeout time.Duration
+	// Autoscaled is true if the nodes are not checked because they are added on demand, so that every gang is expected to fit.
+	Autoscaled bool
 }
 
 // State is everything that admission knows. It is not safe for concurrent use, and never modifies the objects that it is given.
@@ -69,7 +76,11 @@ type entry struct {
 	pausedUntil time.Time
 	rejections  int // of pod creations, since the last that succeeded
 	evictedBy   string
+	evictorKey  string // of the PodGroup of evictedBy
 	counted     ledgerEntry
+	selectors   []labels.Selector // its one-per-node constraints
+	wasWhole    bool              // its minimum has been bound, and some pod still is
+	parksPods   bool              // a webhook gates its pods, so they must exist for that gate to be removed
 
 	progress // of the current cycle
 }
@@ -118,6 +129,7 @@ func (s *State) SetGroup(key string, g Group) {
 	// A decision carries over from a proposal to the stored PodGroup, unless admission has moved that to another queue.
 	if old := e.PodGroup; old == nil || g.Orphaned || old.UID != "" && old.UID != pg.UID || old.Spec.Queue != pg.Spec.Queue {
 		e.decision, e.previous, e.inherited, e.pausedUntil = nil, Decision{}, 0, time.Time{}
+		e.wasWhole, e.parksPods = false, false
 		if s.started.IsZero() {
 			e.inherit(g)
 		}
@@ -133,9 +145,16 @@ func (s *State) SetGroup(key string, g Group) {
 // only lets the group go first: every pod that it has yet to start is checked against the limits again.
 func (e *entry) inherit(g Group) {
 	share, _ := Granted(g.PodGroup)
+	if e.previous.attempts = readAttempts(g.PodGroup); e.previous.Held {
+		e.previous.lead = leadsAll
+	}
+	e.wasWhole = slices.ContainsFunc(g.PodGroup.Status.Conditions, func(c scheduling.PodGroupCondition) bool {
+		return c.Type == scheduling.GroupScheduled
+	})
 	switch {
 	case IsPreempted(g.PodGroup):
-		e.previous.PreemptedBy, e.evictedBy = g.PodGroup.Annotations[PreemptedByKey], g.PodGroup.Annotations[PreemptedByKey]
+		e.evictedBy = nameFor(g.PodGroup.Namespace, g.PodGroup.Annotations[PreemptedByKey])
+		e.previous.PreemptedBy = e.evictedBy
 	case IsAdmitted(g.PodGroup):
 		e.previous.Admitted, e.previous.reserved, e.inherited = true, share.Amounts, max(1, share.Pods)
 	}
@@ -178,8 +197,7 @@ func (s *State) Claim(key string, uid types.UID, pods []PodID, now time.Time) bo
 		e.claims = make(map[string]claim, len(pods))
 	}
 	for _, p := range pods {
-		task := e.Job.Tasks[slices.IndexFunc(e.Job.Tasks, func(t Task) bool { return t.Name == p.Task })]
-		e.claims[p.Name] = claim{task: p.Task, index: p.Index, usage: task.Usage, expires: now.Add(claimLifetime)}
+		e.claims[p.Name] = claim{task: p.Task, index: p.Index, usage: e.Job.task(p.Task).Usage, expires: now.Add(claimLifetime)}
 	}
 	s.dirty.Insert(e)
 	return true
@@ -275,6 +293,10 @@ func (s *State) derive(e *entry) {
 		}
 		if p.evicted {
 			e.evicting = e.evicting.plus(p.usage.all)
+		} else if p.isLeaving() {
+			e.withdrawing = e.withdrawing.plus(p.usage.all)
+		} else if p.abandoned || isService(p.Pod) {
+			e.permanent = e.permanent.plus(p.usage.all)
 		}
 	}
 	for _, c := range e.claims {
@@ -284,7 +306,15 @@ func (s *State) derive(e *entry) {
 		m := s.nodes.minimumOf(&e.plan)
 		e.need, e.minimum = m.need, m.demand
 	}
+	e.occupied = s.occupancyOf(e)
+	e.minimum.occupied = e.occupied
+	e.wasWhole = (len(e.bound) > 0 || e.replacing) && e.wasWhole || e.isWhole()
 	s.count(e)
+}
+
+// isWhole reports whether the minimum of e is bound.
+func (e *entry) isWhole() bool {
+	return e.active > 0 && len(e.bound) > 0 && len(e.starting)+len(e.needed) == 0 && e.incomplete == ""
 }
 
 // isSettled reports whether no cycle can change the decision on e until e itself changes or is preempted.
@@ -292,7 +322,7 @@ func (e *entry) isSettled() bool {
 	if len(e.claims) > 0 {
 		return false
 	}
-	return e.PodGroup == nil || e.Orphaned || e.previous.Admitted && len(e.evicting) == 0 &&
+	return e.PodGroup == nil || e.Orphaned || e.previous.Admitted && len(e.evicting)+len(e.withdrawing) == 0 &&
 		len(e.starting)+len(e.extra)+len(e.needed)+len(e.reserve)+len(e.surplus)+len(e.parked) == 0
 }
 

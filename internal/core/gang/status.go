@@ -55,6 +55,7 @@ const (
 	ReasonSchedulingGated = "SchedulingGated"
 	ReasonNoMatchingNodes = "NoMatchingNodes"
 	ReasonPreempted       = "Preempted"
+	ReasonWithdrawn       = "Withdrawn"
 )
 
 // PreemptedByKey is the annotation that names the preemptor of a PodGroup, until the PodGroup is admitted again.

@@ -45,7 +45,7 @@ func (c *cycle) shareSurplus() {
 			continue
 		}
 		c.parkSurplus(e)
-		if e.stuck || !slices.ContainsFunc(e.surplus, func(u unit) bool { return c.cluster.hasRoomFor(u.pods[0].shape) }) {
+		if e.stuck || !c.mayGetSurplus(e) || !slices.ContainsFunc(e.surplus, func(u unit) bool { return c.cluster.hasRoomFor(u.pods[0].shape) }) {
 			continue
 		}
 		if b := c.bidderOf(e); len(b.units) > 0 && c.now.Before(e.decided.admittedAt.Add(surplusDelay)) && !c.isAbundant(e) {
@@ -110,8 +110,8 @@ func (c *cycle) tryGrant(e *entry, pods []request) bool {
 	if !c.inQueues.fits(e, usageOf(pods)) || !c.inQuotas.fits(e, pods) {
 		return false
 	}
-	d := c.nodes.demandOf(pods, nil)
-	if !c.cluster.fits(&d) || c.cluster.isClaimed(&d, true, nil) || c.crowdsPreemptor(&d) {
+	d := c.nodes.demandBeyond(e, pods)
+	if c.isGuarded(e, &d) || !c.cluster.fits(&d) || c.cluster.isClaimed(&d, true, nil) {
 		return false
 	}
 	c.grant(e, pods, nil)
@@ -126,7 +126,7 @@ func (c *cycle) grantPreferred(e *entry) {
 	if !c.awaitsVictims { // the driver may be the victim
 		limit = max(limit, e.preferred)
 	}
-	for len(e.surplus) > 0 && e.active+countOf(e.granted) < limit {
+	for len(e.surplus) > 0 && c.mayGetSurplus(e) && e.active+countOf(e.granted) < limit {
 		b := c.bidderOf(e)
 		left := limit - e.active - countOf(e.granted)
 		if len(b.units) == 0 || left < countOf(b.units[0].pods) {
@@ -173,8 +173,11 @@ func (c *cycle) parkSurplus(e *entry) {
 // park reports whether pods may be created with Gate. Gated pods do use a ResourceQuota, so under one they are created only if
 // their existence can get the gang any further.
 func (c *cycle) park(e *entry, pods []request) bool {
+	// The API server rejects a pod that has both a node and a gate.
+	pods = slices.DeleteFunc(slices.Clone(pods), func(r request) bool { return r.Spec.NodeName != "" })
 	if c.inQuotas.applies(e, pods) {
-		useful := e.Job.WatchesPending || slices.ContainsFunc(pods, func(r request) bool { return otherGate(r.Spec) != "" || c.lacksOnlyTolerations(r) })
+		useful := e.Job.WatchesPending || e.parksPods ||
+			slices.ContainsFunc(pods, func(r request) bool { return otherGate(r.Spec) != "" || c.lacksOnlyTolerations(r) })
 		if !useful || !c.inQuotas.fits(e, pods) {
 			return false
 		}
@@ -190,5 +193,5 @@ func (c *cycle) lacksOnlyTolerations(r request) bool {
 	}
 	spec := *r.Spec
 	spec.Tolerations = []corev1.Toleration{{Operator: corev1.TolerationOpExists}}
-	return c.nodes.shapeOf(r.Usage, &spec).placeable
+	return c.nodes.shapeOf(r.Usage, &spec, 0).placeable
 }

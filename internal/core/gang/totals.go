@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -22,6 +23,7 @@ type pod struct {
 	*corev1.Pod
 	usage                        usage
 	released, evicted, withdrawn bool
+	abandoned                    bool // it was not scheduled in time, and cannot be withdrawn
 
 	shape      *shape // computed on demand
 	shapeEpoch int
@@ -50,9 +52,13 @@ func isMarked(p *corev1.Pod) bool {
 
 // isPermanent reports whether admission cannot expect p to finish: it is outside the queues, or belongs to a service.
 func isPermanent(p *corev1.Pod) bool {
+	return p.DeletionTimestamp == nil && (p.Annotations[batch.GroupNameKey] == "" || isService(p))
+}
+
+// isService reports whether p runs until it is deleted, and is then replaced.
+func isService(p *corev1.Pod) bool {
 	owner := metav1.GetControllerOfNoCopy(p)
-	return p.DeletionTimestamp == nil &&
-		(p.Annotations[batch.GroupNameKey] == "" || owner != nil && (owner.APIVersion == "apps/v1" || owner.Kind == "ReplicationController"))
+	return owner != nil && (owner.APIVersion == "apps/v1" || owner.Kind == "ReplicationController")
 }
 
 // SetPod adds or updates a pod, as the pod cache has it.
@@ -68,7 +74,10 @@ func (s *State) SetPod(object *corev1.Pod) (relevant bool) {
 	p := &pod{Pod: object, usage: s.usages.of(object)}
 	if old != nil {
 		s.DeletePod(old.Pod)
-		p.released, p.evicted, p.withdrawn = old.released, old.evicted, old.withdrawn && object.Spec.NodeName == ""
+		p.released, p.evicted = old.released, old.evicted
+		if old.Spec.NodeName == object.Spec.NodeName { // otherwise kube-scheduler was quicker
+			p.withdrawn, p.abandoned = old.withdrawn, old.abandoned
+		}
 	}
 	s.pods[p.UID] = p
 	s.account(p, 1)
@@ -111,7 +120,8 @@ func (s *State) isEquivalent(a, b *corev1.Pod) bool {
 	if GroupKey(a) != key || a.Spec.NodeName != b.Spec.NodeName || a.Spec.Resources != b.Spec.Resources ||
 		podstate.IsFinished(a) != podstate.IsFinished(b) || (a.DeletionTimestamp == nil) != (b.DeletionTimestamp == nil) ||
 		(a.Spec.ActiveDeadlineSeconds == nil) != (b.Spec.ActiveDeadlineSeconds == nil) ||
-		OwnerName(a) != OwnerName(b) || isPermanent(a) != isPermanent(b) {
+		OwnerName(a) != OwnerName(b) || isPermanent(a) != isPermanent(b) ||
+		key != "" && SchedulerMessage(a) != SchedulerMessage(b) {
 		return false
 	}
 	if len(a.Spec.SchedulingGates) > 0 { // the node constraints of a gated pod are mutable
@@ -152,22 +162,23 @@ func (s *State) account(p *pod, sign int64) {
 
 // queueLedger is the usage of the groups of one queue, without its descendants.
 type queueLedger struct {
-	used    Amounts
-	holders holders
-	groups  sets.Set[*entry]
+	used, permanent Amounts
+	holders         holders
+	groups          sets.Set[*entry]
 }
 
 // ledgerEntry is what the totals currently include for a group.
 type ledgerEntry struct {
-	queue, name string
-	used        Amounts
-	bound       bool
-	podPriority int32
+	queue, name     string
+	used, permanent Amounts
+	bound           bool
+	podPriority     int32
 }
 
 // count replaces e's part of the totals with that of its current plan.
 func (s *State) count(e *entry) {
 	next := ledgerEntry{queue: e.queue, name: e.name, used: e.used.atMostEach(maxGroupAmount), bound: len(e.bound) > 0, podPriority: e.podPriority}
+	next.permanent = e.permanent.atMostEach(maxGroupAmount)
 	s.post(e, e.counted, -1)
 	s.post(e, next, 1)
 	e.counted = next
@@ -184,10 +195,11 @@ func (s *State) post(e *entry, l ledgerEntry, sign int64) {
 	}
 	ledger := s.byQueue[l.queue]
 	if ledger == nil {
-		ledger = &queueLedger{used: Amounts{}, holders: holders{}, groups: sets.New[*entry]()}
+		ledger = &queueLedger{used: Amounts{}, permanent: Amounts{}, holders: holders{}, groups: sets.New[*entry]()}
 		s.byQueue[l.queue] = ledger
 	}
 	ledger.used.adjust(l.used, sign)
+	ledger.permanent.adjust(l.permanent, sign)
 	ledger.holders.add(l.name, l.used, sign)
 	if sign > 0 {
 		ledger.groups.Insert(e)
@@ -215,20 +227,45 @@ func (h holders) add(holder string, amounts Amounts, sign int64) {
 	}
 }
 
-// ranking is the largest holders of one resource.
-type ranking struct {
-	sources []map[string]int64
-	top     []string // at most three, so that two remain without the waiting group itself
-	count   int
+// stranger stands for a workload of another namespace. Whoever may read a PodGroup may not be allowed to know its name.
+const stranger = "a workload in another namespace"
+
+// nameFor returns the "namespace/name" of a workload as the users of a namespace may see it.
+func nameFor(namespace, name string) string {
+	if !isIn(namespace, name) {
+		return stranger
+	}
+	return name
 }
 
-func newRanking(sources ...map[string]int64) *ranking {
-	r := &ranking{sources: sources}
+func isIn(namespace, name string) bool {
+	rest, found := strings.CutPrefix(name, namespace)
+	return found && strings.HasPrefix(rest, "/")
+}
+
+// rankings caches the rankings of one set of holders during a cycle.
+type rankings map[rankingKey]*ranking
+
+type rankingKey struct {
+	namespace string
+	resource  corev1.ResourceName
+}
+
+// ranking is the largest holders of one resource in one namespace.
+type ranking struct {
+	namespace string
+	sources   []map[string]int64
+	top       []string // at most three, so that two remain without the waiting group itself
+	count     int      // in all namespaces
+}
+
+func newRanking(namespace string, sources ...map[string]int64) *ranking {
+	r := &ranking{namespace: namespace, sources: sources}
 	var top []holding
 	for _, source := range sources {
 		r.count += len(source)
 		for name, n := range source {
-			if h := (holding{name, n}); len(top) < 3 || compareHoldings(h, top[2]) < 0 {
+			if h := (holding{name, n}); (len(top) < 3 || compareHoldings(h, top[2]) < 0) && isIn(namespace, name) {
 				top = append(top, h)
 				slices.SortFunc(top, compareHoldings)
 				top = top[:min(3, len(top))]
@@ -253,8 +290,8 @@ func compareHoldings(a, b holding) int {
 	return cmp.Compare(a.name, b.name)
 }
 
-// describe names the largest holders other than self: "; waiting for a/x, a/y and 3 others". It adds to granted, which holds what
-// the current cycle has admitted.
+// describe names the largest holders in the namespace other than self, and counts the rest: "; waiting for a/x, a/y and 3 others".
+// It adds to granted, which holds what the current cycle has admitted.
 func (r *ranking) describe(self string, granted map[string]int64) string {
 	for _, name := range append(slices.Clip(r.top), self) {
 		granted[name] += 0
@@ -270,22 +307,34 @@ func (r *ranking) describe(self string, granted map[string]int64) string {
 		case name == self && before > 0:
 			count--
 		case name != self && before+n > 0:
-			largest = append(largest, holding{name, before + n})
+			if isIn(r.namespace, name) {
+				largest = append(largest, holding{name, before + n})
+			}
 			if before == 0 {
 				count++
 			}
 		}
 	}
 	slices.SortFunc(largest, compareHoldings)
-	switch {
-	case len(largest) == 0:
-		return ""
-	case len(largest) == 1:
-		return "; waiting for " + largest[0].name
-	case count <= 2:
-		return "; waiting for " + largest[0].name + " and " + largest[1].name
-	case count == 3:
-		return "; waiting for " + largest[0].name + ", " + largest[1].name + " and another"
+	var names []string
+	for _, h := range largest[:min(2, len(largest))] {
+		names = append(names, h.name)
 	}
-	return fmt.Sprintf("; waiting for %s, %s and %d others", largest[0].name, largest[1].name, count-2)
+	switch rest := count - len(names); {
+	case count <= 0:
+		return ""
+	case len(names) == 0 && rest == 1:
+		names = []string{stranger}
+	case len(names) == 0:
+		names = []string{fmt.Sprintf("%d workloads in other namespaces", rest)}
+	case rest == 1:
+		names = append(names, "another")
+	case rest > 1:
+		names = append(names, fmt.Sprintf("%d others", rest))
+	}
+	text, last := "; waiting for ", len(names)-1
+	if last > 0 {
+		text += strings.Join(names[:last], ", ") + " and "
+	}
+	return text + names[last]
 }

@@ -57,6 +57,9 @@ func Validate(q, old *scheduling.Queue, all []scheduling.Queue) []string {
 	if value, set := q.Annotations[gang.PreemptionKey]; set && value != "true" && value != "false" {
 		v.add(`annotation %s must be "true" or "false", not %q`, gang.PreemptionKey, value)
 	}
+	if _, err := gang.MinWaitingTime(q.Annotations); err != nil {
+		v.add("%v", err)
+	}
 	if amounts {
 		v.amounts()
 	}

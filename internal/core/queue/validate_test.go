@@ -138,3 +138,18 @@ func TestValidateDelete(t *testing.T) {
 		}
 	}
 }
+
+func TestDeviceClassCapabilityIsRejectedUnlessItIsUnchanged(t *testing.T) {
+	limit := func(n string) *scheduling.Queue {
+		capability := corev1.ResourceList{"deviceclass/gpu.example.com": resource.MustParse(n), "nvidia.com/gpu": resource.MustParse(n)}
+		return &scheduling.Queue{Spec: scheduling.QueueSpec{Capability: capability}}
+	}
+	for name, tc := range map[string]struct {
+		old  *scheduling.Queue
+		want int
+	}{"new": {nil, 1}, "changed": {limit("4"), 1}, "unchanged": {limit("8"), 0}} {
+		if problems := UnenforcedLimits(limit("8"), tc.old); len(problems) != tc.want {
+			t.Errorf("%s: problems %q, want %d", name, problems, tc.want)
+		}
+	}
+}

@@ -4,6 +4,7 @@ package vcjob
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
@@ -25,6 +26,8 @@ type PodDefaults struct {
 type Grant struct {
 	// Create lists the pods that may start. CreateGated lists those that may be created with gang.Gate.
 	Create, CreateGated gang.Grant
+	// Ungated lists the pods that replace withdrawn ones from which the template's scheduling gates had been removed.
+	Ungated gang.Grant
 	// Waits and Reason say why the Job does not get its minimum.
 	Waits, Reason string
 	// Undecided is true until the latest decision is stored in the PodGroup.
@@ -55,6 +58,11 @@ func ForAdmission(j *batch.Job, defaults PodDefaults, native bool) *gang.Job {
 		task, _, _ := t.locate(p, position)
 		return t.restarts(task, p)
 	}
+	job.TimesEviction = func(p *corev1.Pod) bool {
+		task, _, _ := t.locate(p, position)
+		policy, _ := t.policyFor(&policyEvent{event: batch.PodEvictedEvent, task: task, waited: true})
+		return policy != nil && p.Annotations[EvictedKey] != ""
+	}
 	for i := range j.Spec.Tasks {
 		task := &j.Spec.Tasks[i]
 		spec := &task.Template.Spec
@@ -75,7 +83,7 @@ func ForAdmission(j *batch.Job, defaults PodDefaults, native bool) *gang.Job {
 			size = min(max(1, p.PartitionSize), MaxPods)
 		}
 		job.Tasks = append(job.Tasks, gang.Task{
-			Name: task.Name, Min: minimum[task.Name], PartitionSize: size,
+			Name: task.Name, Min: minimum[task.Name], PartitionSize: size, Labels: commonLabels(j, task),
 			PodSet: gang.PodSet{Count: max(0, task.Replicas), Usage: gang.AmountsOf(gang.Usage(spec, defaults.LimitRanges...)), Spec: spec},
 		})
 	}
@@ -84,6 +92,18 @@ func ForAdmission(j *batch.Job, defaults PodDefaults, native bool) *gang.Job {
 	})
 	job.OneByOne = !atomic && j.Spec.MinAvailable > 1
 	return job
+}
+
+// commonLabels returns the labels that every pod of a task has, if its anti-affinity could select by them.
+func commonLabels(j *batch.Job, task *batch.TaskSpec) map[string]string {
+	if !slices.ContainsFunc(j.Spec.Tasks, func(t batch.TaskSpec) bool { return t.Template.Spec.Affinity != nil }) {
+		return nil
+	}
+	labels := map[string]string{}
+	maps.Copy(labels, task.Template.Labels)
+	labels[batch.TaskKey], labels[batch.JobNameKey] = task.Name, j.Name
+	labels[batch.QueueKey], labels[batch.NamespaceKey] = j.Spec.Queue, j.Namespace
+	return labels
 }
 
 func watchesPending(policies []batch.LifecyclePolicy) bool {

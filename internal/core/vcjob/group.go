@@ -31,9 +31,8 @@ func (t *decision) newGroup() *scheduling.PodGroup {
 	if g.Annotations == nil {
 		g.Annotations = map[string]string{}
 	}
-	for _, key := range [...]string{corev1.LastAppliedConfigAnnotation, gang.GrantedKey, gang.PreemptedByKey} {
-		delete(g.Annotations, key)
-	}
+	delete(g.Annotations, corev1.LastAppliedConfigAnnotation)
+	gang.DeleteDecision(g.Annotations)
 	g.Annotations[RoundKey] = itoa(t.status.Version)
 	if wanted := t.wanted(); wanted != "" {
 		g.Annotations[gang.WantedKey] = wanted

@@ -99,7 +99,9 @@ func (t *decision) keepGranted() {
 		task := &t.spec.Tasks[c.Task]
 		starts := grant.Create.Has(task.Name, c.Index)
 		// A pod must not start the moment that another controller removes its gate: it has not counted against the queue until then.
-		if c.Gated = !starts || len(task.Template.Spec.SchedulingGates) > 0; starts || grant.CreateGated.Has(task.Name, c.Index) {
+		c.Ungated = grant.Ungated.Has(task.Name, c.Index)
+		c.Gated = !starts || len(task.Template.Spec.SchedulingGates) > 0 && !c.Ungated
+		if starts || grant.CreateGated.Has(task.Name, c.Index) {
 			kept = append(kept, c)
 		}
 	}

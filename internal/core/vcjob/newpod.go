@@ -52,6 +52,9 @@ func (b *Builder) Pod(c Creation) (*corev1.Pod, error) {
 	if c.Native != "" {
 		p.Spec.SchedulingGroup = &corev1.PodSchedulingGroup{PodGroupName: &c.Native}
 	}
+	if c.Ungated {
+		p.Spec.SchedulingGates = nil
+	}
 	if c.Gated && !gang.IsGated(p) {
 		p.Spec.SchedulingGates = append(p.Spec.SchedulingGates, corev1.PodSchedulingGate{Name: gang.Gate})
 	}

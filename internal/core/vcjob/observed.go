@@ -151,6 +151,8 @@ type Creation struct {
 	Native string
 	// Gated is true if it gets gang.Gate, and so may not start yet.
 	Gated bool
+	// Ungated leaves out the scheduling gates of the template, which were removed from the pod that this one replaces.
+	Ungated bool
 }
 
 // Event is a Kubernetes event on the Job.

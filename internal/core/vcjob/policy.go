@@ -13,6 +13,7 @@ import (
 
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/apis/volcano/scheduling"
+	"github.com/drover-dev/drover/internal/core/gang"
 	"github.com/drover-dev/drover/internal/core/podstate"
 )
 
@@ -156,7 +157,7 @@ func (t *decision) ofPods(task int) []policyEvent {
 				all = append(all, h)
 			}
 		case corev1.PodPending:
-			h.event, h.since, h.waited = batch.PodPendingEvent, p.pod.CreationTimestamp.Time, true
+			h.event, h.since, h.waited = batch.PodPendingEvent, gang.PendingSince(t.o.Group, p.pod), true
 			all = append(all, h)
 			if at, err := time.Parse(time.RFC3339, p.pod.Annotations[EvictedKey]); err == nil {
 				h.event, h.since = batch.PodEvictedEvent, at

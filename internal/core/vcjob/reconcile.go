@@ -10,6 +10,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/equality"
 
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/apis/volcano/scheduling"
@@ -56,6 +57,11 @@ func (t *decision) reconcile() {
 	admitted := t.reconcileGroup()
 	if admitted || t.o.Grant != nil { // admission withdraws pods by marking them
 		t.deleteVictims()
+		// The status stops counting a withdrawn pod before it is deleted. Otherwise the next leader would find it Lost, and evicted.
+		withdraws := t.o.Grant != nil && slices.ContainsFunc(t.plan.Delete, func(d Deletion) bool { return d.Marked })
+		if withdraws && !equality.Semantic.DeepEqual(t.status.TaskStatusCount, t.stored.TaskStatusCount) {
+			t.plan.Now = true
+		}
 	}
 	if !admitted && (t.o.Grant == nil || len(t.o.Grant.CreateGated) == 0 || t.plan.Group != nil || t.plan.DropGroup != nil) {
 		t.plan.Withheld = t.o.Grant != nil

@@ -50,6 +50,7 @@ func TestInvalidFlagIsAUsageError(t *testing.T) {
 		"no namespace":                      {"--namespaces=", "--namespaces: the list is empty"},
 		"an invalid name":                   {"--namespaces=a,B_c", `--namespaces: "B_c" is not a valid namespace name`},
 		"log format":                        {"--log-format=xml", `--log-format: unknown value "xml"`},
+		"gang timeout":                      {"--gang-timeout=-1m", "--gang-timeout: -1m0s is too short"},
 		"overcommit":                        {"--gang-overcommit=NaN", "--gang-overcommit: NaN is invalid"},
 		"opt-in without the Job controller": {"--opt-in-webhook-bind-address=:0 --controllers=cronjob", "add job to --controllers"},
 		"a pattern":                         {"--namespaces=a,*", `--namespaces: "*" is not a valid namespace name`},

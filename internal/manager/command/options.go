@@ -56,6 +56,8 @@ func (o *Options) addControllerFlags(f *pflag.FlagSet) {
 	f.IntVar(&c.VCJobWorkers, "concurrent-vcjob-syncs", 0, "Number of Volcano Jobs to reconcile concurrently, not counting those that only write a status; if unset, it grows while the API server keeps up (default 48)")
 	f.StringVar((*string)(&c.Gang), "gang", string(config.GangVolcano), "Gang backend: volcano (the Volcano scheduler), native (Drover admits, kube-scheduler schedules gangs; needs the GenericWorkload feature gate) or none (Drover admits, pods are scheduled individually)")
 	c.GangOvercommit = f.Float64("gang-overcommit", config.DefaultGangOvercommit, "With --gang=native, admit gangs up to this multiple of the cluster's capacity; 0 disables the capacity check, for autoscaled clusters")
+	f.DurationVar(&c.GangTimeout, "gang-timeout", 0, "With --gang=native or none, how long kube-scheduler may reject an admitted gang "+
+		"before it returns to its queue (default 1m, or 10m without the capacity check)")
 	f.StringVar(&c.SchedulerName, "scheduler-name", "", "Default scheduler of Volcano Jobs; plain pods that name it get a PodGroup (default volcano)")
 	f.BoolVar(&c.InstallKinds, "install-crds", false, "Create missing Drover and Volcano CRDs, and the queues root and default")
 	f.StringVar(&c.NotifyConfig, "notify-config", "", "File that defines notification targets; reloaded when it changes")

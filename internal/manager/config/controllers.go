@@ -77,6 +77,8 @@ type Controllers struct {
 	// GangOvercommit is the multiple of the cluster's capacity up to which gangs are admitted.
 	// nil means DefaultGangOvercommit, and 0 disables the capacity check.
 	GangOvercommit *float64
+	// GangTimeout is how long kube-scheduler may reject an admitted gang; 0 means the default.
+	GangTimeout time.Duration
 	// SchedulerName selects the plain pods that get a PodGroup; "" means volcano.
 	SchedulerName string
 	// InstallKinds creates missing Drover and Volcano CRDs, and the queues root and default.
@@ -125,6 +127,9 @@ func (c Controllers) Validate() error {
 	}
 	if f := c.GangOvercommit; f != nil && *f != 0 && (*f < 1 || math.IsNaN(*f) || math.IsInf(*f, 0)) {
 		errs = append(errs, fmt.Errorf("--gang-overcommit: %v is invalid; use a number of at least 1, or 0 to disable the capacity check", *f))
+	}
+	if c.GangTimeout != 0 && c.GangTimeout < time.Second {
+		errs = append(errs, fmt.Errorf("--gang-timeout: %v is too short; use at least 1s", c.GangTimeout))
 	}
 	if c.VCJobWorkers < 0 {
 		errs = append(errs, fmt.Errorf("--concurrent-vcjob-syncs: %d is negative", c.VCJobWorkers))

@@ -209,13 +209,17 @@ func TestPermissionsForOneNamespaceAreEnough(t *testing.T) {
 func TestAQueueShowsItsUsageAndWhoWaits(t *testing.T) {
 	q := &scheduling.Queue{ObjectMeta: metav1.ObjectMeta{Name: "default"}}
 	q.Spec.Capability, q.Status.Allocated = corev1.ResourceList{"cpu": resource.MustParse("4")}, corev1.ResourceList{"cpu": resource.MustParse("3")}
-	groups := make([]scheduling.PodGroup, 3)
+	groups := make([]scheduling.PodGroup, 4)
+	groups[3].Name, groups[3].Annotations = "next", map[string]string{"drover.dev/queue-position": "1"}
 	groups[0].Status.Phase, groups[1].Status.Phase = scheduling.GroupRunning, scheduling.GroupCompleted
 	groups[2].OwnerReferences = []metav1.OwnerReference{vcjob.ControllerRef(&batch.Job{ObjectMeta: metav1.ObjectMeta{Name: "train"}})}
 	groups[2].Status.Conditions = []scheduling.PodGroupCondition{{Status: corev1.ConditionTrue, Message: "needs 2 CPUs"}}
 	want := query.Queue{
-		Name: "default", State: "Open", Usage: []query.Usage{{"cpu", "3", "4", 0.75}}, Admitted: 1, AllWaiting: 1,
-		Waiting: []query.Run{{Ref: query.Ref{Kind: "vcjob", Name: "train"}, State: query.Pending, Cause: "needs 2 CPUs"}},
+		Name: "default", State: "Open", Usage: []query.Usage{{"cpu", "3", "4", 0.75}}, Admitted: 1, AllWaiting: 2,
+		Waiting: []query.QueuedRun{
+			{Run: query.Run{Ref: query.Ref{Name: "next"}, State: query.Pending}, Position: "1"},
+			{Run: query.Run{Ref: query.Ref{Kind: "vcjob", Name: "train"}, State: query.Pending, Cause: "needs 2 CPUs"}},
+		},
 	}
 	if diff := cmp.Diff(want, query.QueueView(q, groups)); diff != "" {
 		t.Errorf("queue (-want +got):\n%s", diff)

@@ -7,6 +7,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
@@ -58,17 +59,24 @@ func (ix *Index) Queues(ctx context.Context, f Filter) ([]Queue, error) {
 
 func queueView(q *scheduling.Queue, groups []scheduling.PodGroup) Queue {
 	view := Queue{Name: q.Name, Parent: q.Spec.Parent, State: string(cmp.Or(q.Status.State, scheduling.QueueOpen)), Usage: usageOf(q)}
+	var waiting []*scheduling.PodGroup
 	for i := range groups {
 		switch g := &groups[i]; {
 		case cmp.Or(g.Spec.Queue, batch.DefaultQueue) != q.Name || g.Status.Phase == scheduling.GroupCompleted:
-		case gang.IsAdmitted(g):
+		case gang.IsAdmitted(g) && gang.PositionOf(g) == 0: // an overcommitted gang still waits for nodes
 			view.Admitted++
 		default:
-			view.Waiting = append(view.Waiting, waitingRun(g))
+			waiting = append(waiting, g)
 		}
 	}
-	slices.SortStableFunc(view.Waiting, func(a, b Run) int { return a.Start.Compare(b.Start) })
-	view.Waiting, view.AllWaiting = page(view.Waiting, 0, maxWaiting), len(view.Waiting)
+	place := func(g *scheduling.PodGroup) gang.Position { return cmp.Or(gang.PositionOf(g), math.MaxInt) }
+	slices.SortStableFunc(waiting, func(a, b *scheduling.PodGroup) int {
+		return cmp.Or(cmp.Compare(place(a), place(b)), a.CreationTimestamp.Compare(b.CreationTimestamp.Time))
+	})
+	view.Waiting, view.AllWaiting = []QueuedRun{}, len(waiting)
+	for _, g := range page(waiting, 0, maxWaiting) {
+		view.Waiting = append(view.Waiting, QueuedRun{Run: waitingRun(g), Position: gang.PositionOf(g).String()})
+	}
 	return view
 }
 

@@ -229,9 +229,16 @@ type Queue struct {
 	State    string  `json:"state"`
 	Usage    []Usage `json:"usage"`
 	Admitted int     `json:"admitted"`
-	// Waiting has at most 100 entries, oldest first. Cause is what each waits for; Kind is "" for a PodGroup without a known workload.
-	Waiting    []Run `json:"waiting"`
-	AllWaiting int   `json:"allWaiting"`
+	// Waiting has at most 100 entries: by position, then those without one, oldest first.
+	Waiting    []QueuedRun `json:"waiting"`
+	AllWaiting int         `json:"allWaiting"`
+}
+
+// QueuedRun is a run that waits in a Queue. Cause is what it waits for; Kind is "" for a PodGroup without a known workload.
+type QueuedRun struct {
+	Run
+	// Position is such as "3" or "21 or later". It is empty for a run that cannot start, and with Volcano's scheduler.
+	Position string `json:"position,omitempty"`
 }
 
 // Usage is a queue's allocation of one resource.

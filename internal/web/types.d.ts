@@ -241,8 +241,34 @@ type Queue = {
   state: string;
   usage: Usage[];
   admitted: number;
-  waiting: Run[];
+  waiting: QueuedRun[];
   allWaiting: number;
+};
+
+type QueuedRun = {
+  kind: string;
+  namespace: string;
+  name: string;
+  uid?: string;
+  state: State;
+  cause?: string;
+  progress?: string;
+  exitCode?: number;
+  start?: string;
+  end?: string;
+  owner?: Ref;
+  archived?: boolean;
+  diagnosis?: Diagnosis;
+  discardedWrites?: string;
+  lostLogs?: number;
+  neverStarted?: boolean;
+  scheduled?: string;
+  backfill?: boolean;
+  retryOf?: string;
+  rerunOf?: string;
+  times?: number;
+  estimatedEnd?: string;
+  position?: string;
 };
 
 type Ref = {

@@ -84,6 +84,7 @@ func (o *explainOptions) run(ctx context.Context) error {
 	if err != nil {
 		return runNotFound(ctx, f, o.Ref, o.UID, "explaining", err)
 	}
+	src.AddQueuePosition(ctx, e)
 	if o.Output != "" {
 		return cmdutil.Record(f.Streams.Out, o.Output, e)
 	}

@@ -416,6 +416,19 @@ func TestVolcanoWorkloads(t *testing.T) {
 			observed{Workload: volcanoJob(batch.Pending, "PodGroupPending", "its pods are being deleted", 0)},
 			`waiting Queue: waiting in queue "research": its pods are being deleted`,
 		},
+		"its selector has a typo": {
+			observed{Workload: volcanoJob(batch.Pending, "PodGroupPending", "no node matches the node selector of its pods", 0)},
+			"stuck Unschedulable: no node matches the node selector of its pods",
+		},
+		"it is merely next": {
+			observed{Workload: volcanoJob(batch.Pending, "Unschedulable", "needs 2 CPUs at once; waiting for ns/first (scheduler: no room)", 0)},
+			`waiting Queue: waiting in queue "research": needs 2 CPUs at once; waiting for ns/first`,
+		},
+		"withdrawn": {
+			observed{Workload: volcanoJob(batch.Pending, "PodGroupPending",
+				"its pods were not scheduled in time (scheduler: volume \"v\" does not exist. preemption: no victims)", 0)},
+			`stuck Unschedulable: its pods were not scheduled in time: volume "v" does not exist`,
+		},
 		"its queue is missing": {
 			observed{Workload: volcanoJob(batch.Pending, "QueueNotFound", `queue "research" does not exist`, 0)}, `stuck Queue: queue "research" does not exist`,
 		},

@@ -28,7 +28,7 @@ func podObstacle(p *corev1.Pod, events warnings, group *scheduling.PodGroup) *Di
 	if p.Status.Phase == corev1.PodSucceeded {
 		return nil
 	}
-	d := cmp.Or(gated(p, group), unschedulable(p), waitingContainer(p, events), failedSetup(p, events))
+	d := cmp.Or(gated(p, group), unschedulable(p, group), waitingContainer(p, events), failedSetup(p, events))
 	if d == nil {
 		return nil
 	}
@@ -79,9 +79,15 @@ func inQueue(queue, why string) *Diagnosis {
 	default:
 		d.Summary = joined(d.Summary, why)
 	}
+	why, scheduler := cutScheduler(why)
 	switch {
 	case strings.Contains(why, "exceeded quota"):
 		return rejection(why)
+	case strings.Contains(why, "no node matches"), strings.Contains(why, "even when they are empty"):
+		d.State, d.Category, d.Summary, d.NextStep = Stuck, Unschedulable, why, checkSelector
+	case strings.Contains(why, "not scheduled in time"), strings.Contains(why, "was withdrawn"):
+		d = noNode(scheduler)
+		d.Summary = joined(why, trimSchedulerMessage(scheduler))
 	case strings.Contains(why, "can never fit"):
 		d.State, d.NextStep = Stuck, "Request less, or add capacity to the queue or the cluster."
 	case strings.Contains(why, "does not exist"):
@@ -99,29 +105,58 @@ func inKueue(queue string) *Diagnosis {
 	}
 }
 
-func unschedulable(p *corev1.Pod) *Diagnosis {
+// pendingInQueue describes released pods from the message of their PodGroup. It returns nil unless admission has put its own reason
+// before the scheduler's, as it does if the gang only waits for others to finish, or if it has given up on the pods.
+func pendingInQueue(queue, message string) *Diagnosis {
+	switch own, scheduler := cutScheduler(message); {
+	case scheduler == "":
+		return nil
+	case strings.HasPrefix(own, "needs "):
+		return inQueue(queue, own)
+	}
+	return inQueue(queue, message)
+}
+
+func unschedulable(p *corev1.Pod, group *scheduling.PodGroup) *Diagnosis {
 	c := podCondition(p, corev1.PodScheduled)
 	if c == nil || c.Status != corev1.ConditionFalse || p.Spec.NodeName != "" {
 		return nil
 	}
 	d := noNode(cmp.Or(c.Message, c.Reason))
+	if group != nil {
+		d = cmp.Or(pendingInQueue(group.Spec.Queue, groupMessage(group)), d)
+	}
 	d.Since = c.LastTransitionTime.Time
 	return d
 }
 
-// noNode describes a message of the scheduler, without its account of the preemption that it also tried.
-func noNode(message string) *Diagnosis {
+// cutScheduler splits a message of gang admission from that of the scheduler, which it may quote.
+func cutScheduler(message string) (own, scheduler string) {
+	own, scheduler, _ = strings.Cut(message, " (scheduler: ")
+	return own, strings.TrimSuffix(scheduler, ")")
+}
+
+// trimSchedulerMessage drops the scheduler's account of the preemption that it also tried.
+func trimSchedulerMessage(message string) string {
 	for _, rest := range [...]string{" no new claims to deallocate", " preemption: "} {
 		message, _, _ = strings.Cut(message, rest)
 	}
-	d := &Diagnosis{State: Stuck, Category: Unschedulable, Summary: joined("the pod cannot be scheduled", strings.TrimRight(message, ".,"))}
+	return strings.TrimRight(message, ".,")
+}
+
+const checkSelector = "Check the pod's node selector, affinity and tolerations against the nodes."
+
+// noNode describes a message of the scheduler.
+func noNode(message string) *Diagnosis {
+	message = trimSchedulerMessage(message)
+	d := &Diagnosis{State: Stuck, Category: Unschedulable, Summary: joined("the pod cannot be scheduled", message)}
 	switch lower := strings.ToLower(message); {
 	case strings.Contains(lower, "insufficient"):
 		d.NextStep = "Lower the pod's requests, add a node, or wait for other pods to finish."
 	case strings.Contains(lower, "persistentvolumeclaim"):
 		d.NextStep = "Check that the PersistentVolumeClaim exists and can be bound."
 	default:
-		d.NextStep = "Check the pod's node selector, affinity and tolerations against the nodes."
+		d.NextStep = checkSelector
 	}
 	return d
 }

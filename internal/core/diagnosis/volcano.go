@@ -121,7 +121,7 @@ func volcanoObstacle(j *batch.Job, e evidence) *Diagnosis {
 	case gang.ReasonPreempted:
 		return &Diagnosis{State: Waiting, Category: Preempted, Summary: state.Message, NextStep: "It starts again when its queue has room."}
 	case "Unschedulable":
-		return cmp.Or(d, noNode(state.Message))
+		return cmp.Or(pendingInQueue(j.Spec.Queue, state.Message), d, noNode(state.Message))
 	case gang.ReasonQuotaExceeded, vcjob.ReasonFailedCreate:
 		if j.Status.Running == 0 || state.Phase == batch.Pending {
 			return rejection(state.Message)

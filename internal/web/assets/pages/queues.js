@@ -15,9 +15,10 @@ function queueCard(queue) {
   const waiting = queue.waiting ?? [];
   return card([queue.name, badge(queue.state === 'Open' ? 'succeeded' : 'suspended', queue.state)],
     [queue.parent && `Parent ${queue.parent} · `, `${queue.admitted} admitted · ${queue.allWaiting} waiting`,
-      waiting.length < queue.allWaiting && ` (the oldest ${waiting.length} are listed)`],
+      waiting.length < queue.allWaiting && ` (the first ${waiting.length} are listed)`],
     h('div.meters', {}, queue.usage?.length ? queue.usage.map(meter) : h('small', {}, 'No capability is set and nothing is allocated.')),
-    waiting.length > 0 && table(['Waiting', 'Created', 'Waits for'], waiting.map((run) => [nameCell(run), timeCell(run.start), causeCell(run)])));
+    waiting.length > 0 && table(['Waiting', 'Position', 'Created', 'Waits for'],
+      waiting.map((run) => [nameCell(run), run.position ?? '', timeCell(run.start), causeCell(run)])));
 }
 
 /** @param {Usage} usage */

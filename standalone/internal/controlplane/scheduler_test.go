@@ -5,6 +5,7 @@ package controlplane
 import (
 	"os"
 	"regexp"
+	"slices"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -25,9 +26,13 @@ func TestTheManualRecommendsTheProfileThatRunsHere(t *testing.T) {
 		t.Fatal(err)
 	}
 	profiles := decoded.(*schedulerconfig.KubeSchedulerConfiguration).Profiles
+	here, recommended := volcanoProfile(&profiles[0]), profiles[len(profiles)-1]
+	here.PluginConfig = slices.DeleteFunc(here.PluginConfig, func(c schedulerconfig.PluginConfig) bool { // unused arguments
+		return !slices.ContainsFunc(here.Plugins.MultiPoint.Enabled, func(p schedulerconfig.Plugin) bool { return p.Name == c.Name })
+	})
 	byName := cmpopts.SortSlices(func(a, b schedulerconfig.PluginConfig) bool { return a.Name < b.Name })
 	onlyEnabled := cmpopts.IgnoreFields(schedulerconfig.PluginSet{}, "Disabled")
-	if diff := cmp.Diff(volcanoProfile(&profiles[0]), profiles[len(profiles)-1], byName, onlyEnabled); diff != "" {
+	if diff := cmp.Diff(here, recommended, byName, onlyEnabled); diff != "" {
 		t.Errorf("profile (-here +manual):\n%s", diff)
 	}
 }

@@ -109,7 +109,7 @@ func (n *Notifier) detectConditions(ctx context.Context, now time.Time) {
 	}
 	maps.DeleteFunc(n.probes, func(uid types.UID, _ *probe) bool { return n.active[uid] == nil })
 	for _, w := range n.active {
-		if w.Kind != "CronJob" {
+		if !w.isCronJob() {
 			n.detectLongRun(w, now)
 			n.detectStuck(ctx, w, now)
 		}

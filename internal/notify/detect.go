@@ -38,13 +38,13 @@ func (n *Notifier) detect(ctx context.Context, now time.Time) {
 		case !c.finished.IsZero():
 			finished = append(finished, c.workload)
 		case !c.deleted:
-			if n.active[c.UID] = c.workload; c.Kind == "CronJob" {
+			if n.active[c.UID] = c.workload; c.isCronJob() {
 				n.cronJobs[c.subject] = c.workload
 			}
 			if previous == nil || previous.targets != c.targets || previous.after != c.after {
 				n.validate(c.workload)
 			}
-		case c.Kind == "CronJob" || !c.subject.isCronJob(): // a CronJob continues without its run
+		case c.isCronJob() || !c.subject.isCronJob(): // a CronJob continues without its run
 			removed = append(removed, c.workload)
 		}
 	}
@@ -62,7 +62,7 @@ func (n *Notifier) detect(ctx context.Context, now time.Time) {
 // detectDeletion ends the problems of a CronJob or an unfinished run that is gone. Otherwise its last message would stay wrong, and
 // its incident open.
 func (n *Notifier) detectDeletion(w *workload, now time.Time) {
-	isCronJob := w.Kind == "CronJob"
+	isCronJob := w.isCronJob()
 	if current := n.cronJobs[w.subject]; isCronJob && (current == nil || n.active[current.UID] != nil) {
 		return // it has been replaced
 	}

@@ -71,7 +71,7 @@ func (n *Notifier) updated(before, after *workload) {
 
 // isUnrelated reports whether w selects no target, and cannot inherit one from a CronJob.
 func (w *workload) isUnrelated() bool {
-	return w.targets == "" && w.after == "" && (w.Kind == "CronJob" || !w.subject.isCronJob())
+	return w.targets == "" && w.after == "" && (w.isCronJob() || !w.subject.isCronJob())
 }
 
 func (n *Notifier) push(w *workload, deleted bool) {

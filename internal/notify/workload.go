@@ -135,6 +135,9 @@ func firstTask(spec *batch.JobSpec) *corev1.PodSpec {
 	return &spec.Tasks[0].Template.Spec
 }
 
+// isCronJob reports whether w itself is a CronJob. Its subject is also one if w is a CronJob's run.
+func (w *workload) isCronJob() bool { return run.Ref{Kind: w.cliKind}.IsCronJob() }
+
 func newWorkload(o metav1.Object, kind schema.GroupVersionKind) *workload {
 	s := run.Of(o)
 	w := &workload{

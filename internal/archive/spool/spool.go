@@ -10,14 +10,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strconv"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/drover-dev/drover/internal/core/job"
+	"github.com/drover-dev/drover/internal/core/run"
 	"github.com/drover-dev/drover/internal/podlogs"
 )
 
@@ -36,9 +34,7 @@ func In(nodeDir string) Dir { return Dir(filepath.Join(nodeDir, "retained")) }
 
 // KeepsLogs reports whether the logs of pod are archived: it belongs to a Job or a Volcano Job and has not opted out.
 func KeepsLogs(pod *corev1.Pod) bool {
-	owner := metav1.GetControllerOfNoCopy(pod)
-	keep, err := strconv.ParseBool(pod.Annotations[job.RetainFailedLogsAnnotation])
-	return owner != nil && owner.Kind == "Job" && (keep || err != nil)
+	return run.OwnerOf(pod).IsJob() && run.RetainsLogs(pod)
 }
 
 // Add moves the log directory of a deleted pod into the spool, unless its logs are not to be kept. pod is nil if it was

@@ -119,7 +119,7 @@ func CommandsFor(ctx context.Context, client kubernetes.Interface, namespace, na
 	}
 	var commands []*bus.Command
 	for i := range list.Items {
-		if c := &list.Items[i]; c.TargetObject != nil && c.TargetObject.Kind == "Job" && c.TargetObject.Name == name {
+		if c := &list.Items[i]; run.KindOfReference(c.TargetObject) == run.KindVolcanoJob && c.TargetObject.Name == name {
 			commands = append(commands, c)
 		}
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/archive"
+	"github.com/drover-dev/drover/internal/core/run"
 )
 
 const (
@@ -29,7 +30,7 @@ var scheduledName = regexp.MustCompile(`^(.+)-(29|3\d)\d{6}$`)
 // does nothing if the run is archived or still exists.
 func (r *Recorder) putLegacyRun(ctx context.Context, tx *archive.Tx, pod *corev1.Pod, deletedAt time.Time) error {
 	owner := metav1.GetControllerOfNoCopy(pod)
-	prefix, run := legacyRun(pod, owner)
+	prefix, workload := legacyRun(pod, owner)
 	known := newObject(prefix)
 	if err := tx.Get(owner.UID, known); !errors.Is(err, archive.ErrNotFound) {
 		return err
@@ -38,10 +39,10 @@ func (r *Recorder) putLegacyRun(ctx context.Context, tx *archive.Tx, pod *corev1
 	if err != nil || value != nil && decode(value, known) == nil && known.(metav1.Object).GetUID() == owner.UID {
 		return err
 	}
-	return tx.Put(run, deletedAt)
+	return tx.Put(workload, deletedAt)
 }
 
-func legacyRun(pod *corev1.Pod, owner *metav1.OwnerReference) (prefix string, run runtime.Object) {
+func legacyRun(pod *corev1.Pod, owner *metav1.OwnerReference) (prefix string, workload runtime.Object) {
 	meta := metav1.ObjectMeta{Namespace: pod.Namespace, Name: owner.Name, UID: owner.UID, CreationTimestamp: pod.CreationTimestamp}
 	if match := scheduledName.FindStringSubmatch(owner.Name); match != nil {
 		meta.OwnerReferences = []metav1.OwnerReference{{APIVersion: owner.APIVersion, Kind: "CronJob", Name: match[1], Controller: new(true)}}
@@ -53,7 +54,7 @@ func legacyRun(pod *corev1.Pod, owner *metav1.OwnerReference) (prefix string, ru
 		}
 	}
 	template := corev1.PodTemplateSpec{Spec: pod.Spec}
-	if owner.APIVersion == batch.GroupVersion.String() {
+	if run.KindOfReference(owner) == run.KindVolcanoJob {
 		return volcanoJobPrefix, &batch.Job{
 			ObjectMeta: meta,
 			Spec:       batch.JobSpec{Tasks: []batch.TaskSpec{{Name: pod.Annotations["volcano.sh/task-spec"], Replicas: 1, Template: template}}},

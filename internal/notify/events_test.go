@@ -17,9 +17,9 @@ import (
 
 	"github.com/drover-dev/drover/internal/core/cronjob/record"
 	"github.com/drover-dev/drover/internal/core/cronjob/spec"
-	"github.com/drover-dev/drover/internal/core/job"
 	"github.com/drover-dev/drover/internal/core/pipeline"
 	"github.com/drover-dev/drover/internal/core/podstate"
+	"github.com/drover-dev/drover/internal/core/run"
 )
 
 const nightlyFailed, nightlyRecovered = "cronjob ns/nightly failed", "cronjob ns/nightly recovered"
@@ -52,7 +52,7 @@ func TestSuccessfulRetryIsARecovery(t *testing.T) {
 	withNotifier(t, "", func(f *fixture) {
 		retry := func(name, of string, result batchv1.JobConditionType) {
 			j, pod := f.newRun(name, result, "ops")
-			j.Annotations[job.RetryOfAnnotation] = of
+			j.Annotations[run.RetryOfAnnotation] = of
 			f.add(j, pod)
 		}
 		f.run("a", batchv1.JobFailed, "ops")
@@ -127,7 +127,7 @@ func TestLogsThatAreNotRetainedAreNotSent(t *testing.T) {
 	for _, spelling := range []string{"false", "False", "0"} {
 		withNotifier(t, "logLines: 5", func(f *fixture) {
 			j, pod := f.newRun("a", batchv1.JobFailed)
-			j.Annotations[job.RetainFailedLogsAnnotation] = spelling
+			j.Annotations[run.RetainFailedLogsAnnotation] = spelling
 			f.add(j, pod)
 			if text := f.expect(time.Minute, nightlyFailed); strings.Contains(text, "fake logs") {
 				f.t.Errorf("the message has the log:\n%s", text)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/drover-dev/drover/internal/archive"
 	"github.com/drover-dev/drover/internal/core/job"
+	"github.com/drover-dev/drover/internal/core/run"
 )
 
 const (
@@ -167,7 +168,7 @@ func (ix *Index) resolveFromArchive(ctx context.Context, p *Problem) {
 		return
 	}
 	// A deleted retry is found under its default name.
-	for verb, annotation := range map[string]string{"retry": job.RetryOfAnnotation, "rerun": job.RerunOfAnnotation} {
+	for verb, annotation := range map[string]string{"retry": run.RetryOfAnnotation, "rerun": run.RerunOfAnnotation} {
 		repeats, _ := ix.archivedRuns(ctx, archive.Filter{
 			Kind: p.Kind, Namespace: p.Namespace, Name: job.RepeatName(p.Name, verb, 1), Since: p.End, Limit: 1,
 		})

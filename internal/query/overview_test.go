@@ -25,6 +25,7 @@ import (
 	"github.com/drover-dev/drover/internal/core/diagnosis"
 	"github.com/drover-dev/drover/internal/core/job"
 	"github.com/drover-dev/drover/internal/core/pipeline"
+	"github.com/drover-dev/drover/internal/core/run"
 	"github.com/drover-dev/drover/internal/notify/health"
 	"github.com/drover-dev/drover/internal/query"
 )
@@ -54,7 +55,7 @@ func describeProblems(o *query.Overview) (lines []string) {
 }
 
 func TestOverviewLeadsWithWhatIsBrokenNow(t *testing.T) {
-	const h, retryOf = time.Hour, job.RetryOfAnnotation
+	const h, retryOf = time.Hour, run.RetryOfAnnotation
 	c := clitest.CronJob("c", "0 * * * *")
 	backfill := finished(c, h, clitest.Complete)
 	backfill.Status.StartTime = new(metav1.NewTime(hour(5)))

@@ -13,6 +13,7 @@ import (
 
 	"github.com/drover-dev/drover/internal/core/pipeline"
 	"github.com/drover-dev/drover/internal/core/pipeline/start"
+	"github.com/drover-dev/drover/internal/core/run"
 	"github.com/drover-dev/drover/internal/query/workload"
 )
 
@@ -54,7 +55,7 @@ func (p *predictor) jobsIn(ctx context.Context, namespace string) (*plannedJobs,
 		}
 		return nil
 	}
-	for _, name := range []string{pipeline.KindJob, pipeline.KindVolcanoJob} {
+	for _, name := range []string{run.KindJob, run.KindVolcanoJob} {
 		kind := workload.Lookup(name)
 		list, err := kind.Open(p.client, namespace).List(ctx, metav1.ListOptions{})
 		if err == nil {

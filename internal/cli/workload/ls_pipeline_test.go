@@ -14,6 +14,7 @@ import (
 	"github.com/drover-dev/drover/internal/core/cronjob/record"
 	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/core/pipeline"
+	"github.com/drover-dev/drover/internal/core/run"
 )
 
 func TestLsShowsTheResultOfARetry(t *testing.T) {
@@ -21,7 +22,8 @@ func TestLsShowsTheResultOfARetry(t *testing.T) {
 	for name, result := range map[string]JobOption{"failed": Failed(time.Hour), "fixed": Complete(time.Hour), "retrying": Running(1, 0, 0)} {
 		c := CronJob(name, "0 0 * * *", InZone("Etc/UTC"), LastScheduled(0), Ledger(record.Tick{Due: Epoch, Outcome: record.Started, Result: spec.Failed}))
 		first := DueAt(c, 0, Failed(time.Minute))
-		objects = append(objects, c, first, Job(first.Name+"-retry-1", result, func(j *batchv1.Job) { pipeline.KeepRun(first, &j.ObjectMeta) }))
+		retry := Job(first.Name+"-retry-1", result, func(j *batchv1.Job) { run.KeepScheduledTime(first, &j.ObjectMeta) })
+		objects = append(objects, c, first, retry)
 	}
 	bench := standaloneBench(t, "", objects...)
 	Golden(t, "ls/cronjobs-retried", bench.Transcript(Execute(t.Context(), NewCmdLs(bench.Factory), "cronjobs")))

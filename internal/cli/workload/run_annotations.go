@@ -14,6 +14,7 @@ import (
 	"github.com/drover-dev/drover/internal/core/job"
 	"github.com/drover-dev/drover/internal/core/pipeline"
 	"github.com/drover-dev/drover/internal/core/pipeline/start"
+	"github.com/drover-dev/drover/internal/core/run"
 )
 
 // annotationPrefix and the name of a flag are the annotation that the flag sets.
@@ -113,7 +114,7 @@ func cronJobProblem(c *batchv1.CronJob) string {
 		return err.Error()
 	}
 	for _, d := range upstreams {
-		if d.Ref == (pipeline.Ref{Kind: pipeline.KindCronJob, Name: c.Name}) {
+		if d.Ref == (pipeline.Ref{Kind: run.KindCronJob, Name: c.Name}) {
 			return "--after " + d.String() + ": a CronJob cannot wait for itself"
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/drover-dev/drover/internal/cli/cmdutil"
 	"github.com/drover-dev/drover/internal/core/job"
 	"github.com/drover-dev/drover/internal/core/pipeline"
+	"github.com/drover-dev/drover/internal/core/run"
 )
 
 func TestAnnotationFlags(t *testing.T) {
@@ -86,7 +87,7 @@ func TestRetryNeedsTheUpstreamToBeRetriedFirst(t *testing.T) {
 		t.Errorf("before the upstream's retry, the error is %v", err)
 	}
 	if err := bench.Client.Tracker().Add(Job("migrate-retry-1", func(j *batchv1.Job) {
-		j.Annotations = map[string]string{job.RetryOfAnnotation: "migrate"}
+		j.Annotations = map[string]string{run.RetryOfAnnotation: "migrate"}
 	})); err != nil {
 		t.Fatal(err)
 	}

@@ -12,6 +12,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/drover-dev/drover/internal/core/backoff"
+	"github.com/drover-dev/drover/internal/core/run"
 )
 
 func TestExtrasOf(t *testing.T) {
@@ -24,7 +25,7 @@ func TestExtrasOf(t *testing.T) {
 		problem     string
 	}{
 		"none":                         {},
-		"all":                          {annotations: map[string]string{BackoffAnnotation: "base=2s,factor=1.5,max=1m", StartTimeoutAnnotation: "5m", RetainFailedLogsAnnotation: "true"}, want: Extras{Backoff: policy(2*time.Second, time.Minute, 1.5), StartTimeout: 5 * time.Minute, RetainFailedLogs: true}},
+		"all":                          {annotations: map[string]string{BackoffAnnotation: "base=2s,factor=1.5,max=1m", StartTimeoutAnnotation: "5m", run.RetainFailedLogsAnnotation: "true"}, want: Extras{Backoff: policy(2*time.Second, time.Minute, 1.5), StartTimeout: 5 * time.Minute, RetainFailedLogs: true}},
 		"one backoff key":              {annotations: map[string]string{BackoffAnnotation: "max=30s"}, want: Extras{Backoff: policy(10*time.Second, 30*time.Second, 2)}},
 		"a base above the default max": {annotations: map[string]string{BackoffAnnotation: "base=1h"}, want: Extras{Backoff: policy(time.Hour, time.Hour, 2)}},
 		"a base above the given max":   {annotations: map[string]string{BackoffAnnotation: "base=1h,max=1m"}, problem: "annotation drover.dev/backoff is ignored: base 1h0m0s is more than max 1m0s"},
@@ -37,7 +38,7 @@ func TestExtrasOf(t *testing.T) {
 		"a timeout without a unit":     {annotations: map[string]string{StartTimeoutAnnotation: "300"}, problem: `the value "300" is not a duration; for example: 90s or 5m`},
 		"a timeout that is negative":   {annotations: map[string]string{StartTimeoutAnnotation: "-5m"}, problem: "the value -5m0s is not between 1s and 720h0m0s"},
 		"a name that is mistyped":      {annotations: map[string]string{"drover.dev/backof": "base=1s"}, problem: "annotation drover.dev/backof is ignored: Jobs have no such annotation; did you mean drover.dev/backoff?"},
-		"neither true nor false":       {annotations: map[string]string{RetainFailedLogsAnnotation: "yes"}, problem: `"yes" is neither true nor false`},
+		"neither true nor false":       {annotations: map[string]string{run.RetainFailedLogsAnnotation: "yes"}, problem: `"yes" is neither true nor false`},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {

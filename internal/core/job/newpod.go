@@ -14,6 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/drover-dev/drover/internal/core/pipeline/start"
+	"github.com/drover-dev/drover/internal/core/run"
 )
 
 // ErrNoLabels means that the Job's template has no labels, so no selector could match its pods.
@@ -37,8 +38,8 @@ func NewPod(j *batchv1.Job, c Creation) (*corev1.Pod, error) {
 		},
 		Spec: template.Spec,
 	}
-	if text := j.Annotations[RetainFailedLogsAnnotation]; text != "" {
-		pod.Annotations = with(pod.Annotations, RetainFailedLogsAnnotation, text) // the node does not watch Jobs
+	if text := j.Annotations[run.RetainFailedLogsAnnotation]; text != "" {
+		pod.Annotations = with(pod.Annotations, run.RetainFailedLogsAnnotation, text) // the node does not watch Jobs
 	}
 	for key, value := range start.PodLabels(j) {
 		pod.Labels = with(pod.Labels, key, value)

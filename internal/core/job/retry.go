@@ -50,7 +50,7 @@ func Rerun(old *batchv1.Job, name string) *batchv1.Job {
 	j.Spec.Suspend = nil
 	for _, key := range []string{
 		corev1.LastAppliedConfigAnnotation, batchv1.CronJobScheduledTimestampAnnotation, "batch.kubernetes.io/job-tracking",
-		RetryOfAnnotation, RerunOfAnnotation, RetryStateAnnotation,
+		run.RetryOfAnnotation, run.RerunOfAnnotation, RetryStateAnnotation,
 	} {
 		delete(j.Annotations, key)
 	}
@@ -64,7 +64,7 @@ func Rerun(old *batchv1.Job, name string) *batchv1.Job {
 			delete(labels, key)
 		}
 	}
-	j.Annotations = with(j.Annotations, RerunOfAnnotation, old.Name)
+	j.Annotations = with(j.Annotations, run.RerunOfAnnotation, old.Name)
 	return j
 }
 
@@ -79,8 +79,8 @@ func Retry(old *batchv1.Job, name string) (*Remainder, error) {
 		return nil, ErrNothingFailed
 	}
 	j := Rerun(old, name)
-	delete(j.Annotations, RerunOfAnnotation)
-	j.Annotations = with(j.Annotations, RetryOfAnnotation, old.Name)
+	delete(j.Annotations, run.RerunOfAnnotation)
+	j.Annotations = with(j.Annotations, run.RetryOfAnnotation, old.Name)
 	if !IsIndexed(old) {
 		if old.Spec.Completions == nil {
 			return &Remainder{Job: j, Text: "the work queue again"}, nil

@@ -11,6 +11,8 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/drover-dev/drover/internal/core/run"
 )
 
 func finishedJob(how batchv1.JobConditionType, options ...jobOption) *batchv1.Job {
@@ -74,7 +76,7 @@ func TestRetryRunsOnlyUnfinishedWork(t *testing.T) {
 			if held := IsSuspended(r.Job); held != (c.done != nil) {
 				t.Errorf("held back: %v", held)
 			}
-			if r.Job.Annotations[RetryOfAnnotation] != "j" {
+			if r.Job.Annotations[run.RetryOfAnnotation] != "j" {
 				t.Errorf("annotations %v", r.Job.Annotations)
 			}
 		})
@@ -105,7 +107,7 @@ func TestRetryDropsASatisfiedSuccessPolicy(t *testing.T) {
 func TestRerunDropsGeneratedFields(t *testing.T) {
 	old := finishedJob(batchv1.JobComplete, suspended, func(j *batchv1.Job) {
 		j.Labels = map[string]string{"team": "a", batchv1.JobNameLabel: "j", "controller-uid": "x"}
-		j.Annotations = map[string]string{"note": "mine", corev1.LastAppliedConfigAnnotation: "{}", RetryOfAnnotation: "older"}
+		j.Annotations = map[string]string{"note": "mine", corev1.LastAppliedConfigAnnotation: "{}", run.RetryOfAnnotation: "older"}
 		j.OwnerReferences = []metav1.OwnerReference{{Name: "nightly"}}
 		j.Spec.Template.Labels["app"] = "x"
 	})
@@ -116,7 +118,7 @@ func TestRerunDropsGeneratedFields(t *testing.T) {
 	}
 	want := metav1.ObjectMeta{
 		Name: "new", Namespace: "ns", Labels: map[string]string{"team": "a"},
-		Annotations: map[string]string{"note": "mine", RerunOfAnnotation: "j"},
+		Annotations: map[string]string{"note": "mine", run.RerunOfAnnotation: "j"},
 	}
 	if diff := cmp.Diff(want, j.ObjectMeta); diff != "" {
 		t.Errorf("metadata (-want +got):\n%s", diff)

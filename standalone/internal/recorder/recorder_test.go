@@ -25,7 +25,7 @@ import (
 
 	"github.com/drover-dev/drover/internal/archive"
 	"github.com/drover-dev/drover/internal/archive/spool"
-	"github.com/drover-dev/drover/internal/core/job"
+	"github.com/drover-dev/drover/internal/core/run"
 	"github.com/drover-dev/drover/internal/podlogs"
 	"github.com/drover-dev/drover/internal/recorder"
 )
@@ -212,7 +212,7 @@ func TestRunsDeletedWhileTheRecorderWasDownAreRecorded(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.record()
 		private := newPod("private")
-		private.Annotations = map[string]string{job.RetainFailedLogsAnnotation: "False"}
+		private.Annotations = map[string]string{run.RetainFailedLogsAnnotation: "False"}
 		w.store.write(jobPrefix+"ns/broken", map[string]int{"spec": 1})
 		w.finishAndDelete(private, nil)
 		w.finishAndDelete(newPod("seen"), newPod("seen"))

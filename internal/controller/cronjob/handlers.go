@@ -6,12 +6,11 @@ import (
 	"fmt"
 	"time"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/tools/cache"
 
 	"github.com/drover-dev/drover/internal/controller/reconcile"
 	"github.com/drover-dev/drover/internal/core/cronjob/spec"
-	"github.com/drover-dev/drover/internal/core/pipeline"
+	"github.com/drover-dev/drover/internal/core/run"
 )
 
 // jobsOfCronJob indexes the cached Jobs by the UID of the CronJob that controls them, and their retries by its key.
@@ -34,23 +33,21 @@ func (k cronKind[C, J]) indexers() cache.Indexers {
 	}}
 }
 
-// cronJobOf returns the reference to the CronJob that controls j, or nil.
-func (k *cronKind[C, J]) cronJobOf(j J) *metav1.OwnerReference {
-	if ref := metav1.GetControllerOfNoCopy(j); ref != nil && ref.Kind == "CronJob" && ref.APIVersion == k.apiVersion {
-		return ref
+// cronJobOf returns the CronJob that controls j, or nil.
+func (k *cronKind[C, J]) cronJobOf(j J) *run.Owner {
+	if owner := run.OwnerOf(j); owner.Kind == k.name {
+		return &owner
 	}
 	return nil
 }
 
 // repeatOf returns the key of the CronJob whose scheduled time j retries or reruns, or "".
 func (k *cronKind[C, J]) repeatOf(j J) string {
-	if j.GetAnnotations()[pipeline.RunOfAnnotation] == "" || metav1.GetControllerOfNoCopy(j) != nil {
+	cronJob := run.CronJobOf(j)
+	if cronJob.Kind != k.name || run.OwnerOf(j).Exists() || run.ScheduledTime(j).IsZero() {
 		return ""
 	}
-	if ref, _, ok := pipeline.RunOf(j); ok && ref.Kind == k.name {
-		return j.GetNamespace() + "/" + ref.Name
-	}
-	return ""
+	return j.GetNamespace() + "/" + cronJob.Name
 }
 
 // cachedJobs returns the Jobs of a CronJob, and their retries.

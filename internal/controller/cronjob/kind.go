@@ -12,6 +12,7 @@ import (
 
 	"github.com/drover-dev/drover/internal/core/cronjob"
 	"github.com/drover-dev/drover/internal/core/cronjob/spec"
+	"github.com/drover-dev/drover/internal/core/run"
 )
 
 // apiObject is a pointer to an API object.
@@ -23,14 +24,13 @@ type apiObject interface {
 
 // cronKind adapts the controller to CronJobs of type C and Jobs of type J.
 type cronKind[C, J apiObject] struct {
-	apiVersion string // of the CronJobs
-	jobs       schema.GroupResource
-	name       string // in metrics and in drover.dev/after
-	volcano    bool
-	options    cronjob.Options
-	facts      func(C) *spec.CronJob
-	child      func(J) spec.Child
-	jobFor     func(C, spec.Start) J
+	jobs    schema.GroupResource
+	name    string // the CronJobs' kind in package run; also in metrics
+	volcano bool
+	options cronjob.Options
+	facts   func(C) *spec.CronJob
+	child   func(J) spec.Child
+	jobFor  func(C, spec.Start) J
 	// withStatus returns a shallow copy of the CronJob with this status and these annotations.
 	withStatus func(C, spec.Status, map[string]string) C
 	// observeSkew records how late a Job was created.
@@ -39,8 +39,8 @@ type cronKind[C, J apiObject] struct {
 
 func batchCronKind() cronKind[*batchv1.CronJob, *batchv1.Job] {
 	return cronKind[*batchv1.CronJob, *batchv1.Job]{
-		apiVersion: batchv1.SchemeGroupVersion.String(), jobs: batchv1.Resource("jobs"),
-		name: "cronjob", options: cronjob.DefaultOptions(),
+		jobs: batchv1.Resource("jobs"),
+		name: run.KindCronJob, options: cronjob.DefaultOptions(),
 		facts: spec.FromBatch, child: spec.ChildFromBatch, jobFor: spec.JobFor,
 		withStatus: func(c *batchv1.CronJob, s spec.Status, annotations map[string]string) *batchv1.CronJob {
 			next := &batchv1.CronJob{ObjectMeta: c.ObjectMeta, Spec: c.Spec, Status: s.ToBatch()}

@@ -23,6 +23,7 @@ import (
 	"github.com/drover-dev/drover/internal/controller/reconcile"
 	"github.com/drover-dev/drover/internal/core/cronjob"
 	"github.com/drover-dev/drover/internal/core/cronjob/spec"
+	"github.com/drover-dev/drover/internal/core/run"
 	"github.com/drover-dev/drover/internal/kubeclient/volcano/client"
 )
 
@@ -52,8 +53,8 @@ func NewVolcano(cfg Config, kube kubernetes.Interface, vc *client.Client, caches
 
 func volcanoCronKind() cronKind[*batch.CronJob, *batch.Job] {
 	return cronKind[*batch.CronJob, *batch.Job]{
-		apiVersion: batch.GroupVersion.String(), jobs: batch.GroupVersion.WithResource("jobs").GroupResource(),
-		name: "cronvcjob", volcano: true, options: cronjob.VolcanoOptions(),
+		jobs: batch.GroupVersion.WithResource("jobs").GroupResource(),
+		name: run.KindVolcanoCronJob, volcano: true, options: cronjob.VolcanoOptions(),
 		facts: spec.FromVolcano, child: spec.ChildFromVolcano, jobFor: spec.VolcanoJobFor,
 		withStatus: func(c *batch.CronJob, s spec.Status, annotations map[string]string) *batch.CronJob {
 			next := &batch.CronJob{TypeMeta: c.TypeMeta, ObjectMeta: c.ObjectMeta, Spec: c.Spec, Status: s.ToVolcano()}

@@ -13,6 +13,7 @@ import (
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/core/cronjob/record"
 	"github.com/drover-dev/drover/internal/core/cronjob/spec"
+	"github.com/drover-dev/drover/internal/core/run"
 )
 
 // A Backfill resource is accepted once, which fixes its ID and its scheduled times. One Backfill of a CronJob runs at a time.
@@ -92,7 +93,7 @@ func Running(c *spec.CronJob) *v1alpha1.Backfill {
 // deployment tools apply resources in any order.
 func WithoutCronJob(object *v1alpha1.Backfill, now time.Time) v1alpha1.BackfillStatus {
 	name, _ := spec.BackfillTarget(object)
-	if owner := metav1.GetControllerOfNoCopy(object); object.Status.ID > 0 || owner != nil && owner.Kind == "CronJob" {
+	if object.Status.ID > 0 || run.OwnerOf(object).IsCronJob() {
 		return NotAccepted(object, v1alpha1.BackfillInvalid, ReasonCronJobDeleted, fmt.Sprintf("spec.cronJobRef: CronJob %q was deleted", name), now)
 	}
 	return NotAccepted(object, v1alpha1.BackfillPending, ReasonCronJobNotFound, fmt.Sprintf("spec.cronJobRef: CronJob %q does not exist", name), now)

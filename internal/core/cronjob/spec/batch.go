@@ -8,22 +8,12 @@ import (
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
-	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/drover-dev/drover/internal/core/pipeline"
 	"github.com/drover-dev/drover/internal/core/run"
 )
 
 // This file converts batch/v1 objects. No other file of the package imports their types.
-
-// Job annotations.
-const (
-	// annotationInstantiate marks Jobs started manually, as "kubectl create job --from" does.
-	annotationInstantiate = "cronjob.kubernetes.io/instantiate"
-	// annotationTriggered marks manual Jobs that count toward the concurrency policy.
-	annotationTriggered = "drover.dev/respect-concurrency"
-)
 
 // FromBatch converts a batch/v1 CronJob. The result shares memory with it.
 func FromBatch(c *batchv1.CronJob) *CronJob {
@@ -86,43 +76,11 @@ func timeOf(t *metav1.Time) time.Time {
 
 // ChildFromBatch converts a batch/v1 Job.
 func ChildFromBatch(j *batchv1.Job) Child {
-	c := Child{
-		Name: j.Name, ResourceVersion: j.ResourceVersion, UID: j.UID, Created: j.CreationTimestamp.Time,
-		Started: timeOf(j.Status.StartTime), Deleting: j.DeletionTimestamp != nil,
-		Manual: isManual(j.Annotations), Triggered: j.Annotations[annotationTriggered] == "true",
-		DeletedAt: timeOf(j.DeletionTimestamp), Orphaning: slices.Contains(j.Finalizers, metav1.FinalizerOrphanDependents),
-		Held: slices.Contains(j.Finalizers, RecordFinalizer),
-		Cascading: slices.Contains(j.Finalizers, metav1.FinalizerDeleteDependents) ||
-			slices.Contains(j.Finalizers, metav1.FinalizerOrphanDependents),
-	}
-	if ref := metav1.GetControllerOfNoCopy(j); ref != nil {
-		c.Controller = ref.UID
-	} else {
-		c.Repeat = j.Annotations[pipeline.RunOfAnnotation] != ""
-		c.Rerun = j.Annotations[run.RerunOfAnnotation] != ""
-	}
-	if due, err := time.Parse(time.RFC3339, j.Annotations[batchv1.CronJobScheduledTimestampAnnotation]); err == nil {
-		c.Due = due.UTC()
-	}
-	for i := range j.Status.Conditions {
-		cond := &j.Status.Conditions[i]
-		if cond.Status != corev1.ConditionTrue {
-			continue
-		}
-		switch cond.Type {
-		case batchv1.JobComplete:
-			c.Result, c.Ended = Complete, timeOf(j.Status.CompletionTime)
-		case batchv1.JobFailed:
-			c.Result, c.Ended = Failed, cond.LastTransitionTime.Time
-		default: // still active
-		}
-	}
+	c := childOf(j)
+	c.Started = timeOf(j.Status.StartTime) // also of a Job that failed while it waited: upstream prunes in this order
+	c.Held = slices.Contains(j.Finalizers, RecordFinalizer)
+	c.Cascading = c.Orphaning || slices.Contains(j.Finalizers, metav1.FinalizerDeleteDependents)
 	return c
-}
-
-// isManual reports whether "kubectl create job --from" or "drover trigger" created the Job with these annotations.
-func isManual(annotations map[string]string) bool {
-	return annotations[annotationInstantiate] == "manual"
 }
 
 // JobFor returns the Job for a start. It shares memory with the CronJob's template and must not be modified.
@@ -164,9 +122,9 @@ func (s *Start) annotate(annotations map[string]string, scheduledKey string) {
 		annotations[scheduledKey] = s.Due.Format(time.RFC3339)
 		return
 	}
-	annotations[annotationInstantiate] = "manual"
+	annotations[run.InstantiateAnnotation] = "manual"
 	if s.RespectConcurrency {
-		annotations[annotationTriggered] = "true"
+		annotations[run.RespectConcurrencyAnnotation] = "true"
 	}
 	if s.Date != nil && !s.Date.Early {
 		annotations[scheduledKey] = s.Date.Scheduled.Format(time.RFC3339)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/drover-dev/drover/internal/apis/drover/v1alpha1"
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
+	"github.com/drover-dev/drover/internal/core/run"
 )
 
 // BackfillAnnotation holds a backfill as JSON, for older clients. On a Job, the label with this key holds the backfill's ID.
@@ -45,8 +46,8 @@ func (c *CronJob) HistoryName() string {
 
 // HistoryTarget returns the name of the CronJob that h belongs to, and whether that is a Volcano CronJob. The CronJob need not exist.
 func HistoryTarget(h *v1alpha1.CronJobHistory) (name string, volcano bool) {
-	if owner := metav1.GetControllerOfNoCopy(h); owner != nil {
-		return owner.Name, owner.APIVersion == batch.GroupVersion.String()
+	if owner := run.OwnerOf(h); owner.Exists() {
+		return owner.Name, owner.Kind == run.KindVolcanoCronJob
 	}
 	return strings.CutSuffix(h.Name, volcanoHistorySuffix)
 }
@@ -118,6 +119,6 @@ func (c *CronJob) Owns(object *v1alpha1.Backfill) bool {
 	if object.Status.ID > 0 {
 		return object.Status.CronJobUID == c.UID
 	}
-	owner := metav1.GetControllerOfNoCopy(object)
-	return owner == nil || owner.Kind != "CronJob" || owner.UID == c.UID
+	owner := run.OwnerOf(object)
+	return !owner.IsCronJob() || owner.UID == c.UID
 }

@@ -9,6 +9,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/drover-dev/drover/internal/core/run"
 )
 
 // MinBackfillTTL keeps a Job, the only proof of its start and result, until the progress is stored.
@@ -119,7 +121,7 @@ func markBackfill(job *metav1.ObjectMeta, ttlSeconds *int32, s Start) {
 		return
 	}
 	metav1.SetMetaDataLabel(job, BackfillAnnotation, strconv.Itoa(s.Backfill))
-	metav1.SetMetaDataAnnotation(job, annotationInstantiate, "manual")
+	metav1.SetMetaDataAnnotation(job, run.InstantiateAnnotation, "manual")
 	if ttlSeconds != nil {
 		*ttlSeconds = max(*ttlSeconds, int32(MinBackfillTTL/time.Second))
 	}

@@ -6,16 +6,12 @@ import (
 	"fmt"
 	"maps"
 	"regexp"
-	"slices"
 	"strings"
-	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
-	"github.com/drover-dev/drover/internal/core/pipeline"
-	"github.com/drover-dev/drover/internal/core/run"
 	"github.com/drover-dev/drover/internal/core/schedule"
 )
 
@@ -52,29 +48,9 @@ func FromVolcano(c *batch.CronJob) *CronJob {
 
 // ChildFromVolcano converts a Volcano Job. An Aborted one can be resumed, and counts as active.
 func ChildFromVolcano(j *batch.Job) Child {
-	c := Child{
-		Name: j.Name, ResourceVersion: j.ResourceVersion, UID: j.UID, Created: j.CreationTimestamp.Time,
-		Started: j.CreationTimestamp.Time, Deleting: j.DeletionTimestamp != nil,
-		Manual: isManual(j.Annotations), Triggered: j.Annotations[annotationTriggered] == "true",
-		DeletedAt: timeOf(j.DeletionTimestamp), Orphaning: slices.Contains(j.Finalizers, metav1.FinalizerOrphanDependents),
-	}
-	if ref := metav1.GetControllerOfNoCopy(j); ref != nil {
-		c.Controller = ref.UID
-	} else {
-		c.Repeat = j.Annotations[pipeline.RunOfAnnotation] != ""
-		c.Rerun = j.Annotations[run.RerunOfAnnotation] != ""
-	}
-	if due, err := time.Parse(time.RFC3339, j.Annotations[batch.ScheduledKey]); err == nil {
-		c.Due = due.UTC()
-	}
-	switch j.Status.State.Phase {
-	case batch.Completed:
-		c.Result, c.Ended = Complete, j.Status.State.LastTransitionTime.Time
-	case batch.Failed, batch.Terminated:
-		c.Result, c.Ended = Failed, j.Status.State.LastTransitionTime.Time
-		c.Terminated = j.Status.State.Phase == batch.Terminated
-	default: // still active
-	}
+	c := childOf(j)
+	c.Started = c.Created // Volcano records no start
+	c.Terminated = j.Status.State.Phase == batch.Terminated
 	return c
 }
 

@@ -157,7 +157,7 @@ func (s *cronSync[C, J]) afterBackfillWrite(ctx context.Context, b, stored *v1al
 		return withHint(fmt.Errorf("updating Backfill %s: %w", b.Name, err))
 	}
 	s.backfillWrites++
-	s.state.rememberBackfill(stored)
+	s.state.backfills.RecordWrite(stored)
 	s.attach()
 	return nil
 }
@@ -173,6 +173,6 @@ func (s *cronSync[C, J]) refreshBackfill(ctx context.Context, b *v1alpha1.Backfi
 	case reconcile.IsAsNew(b, live):
 		return nil
 	}
-	s.state.rememberBackfill(live)
+	s.state.backfills.RecordRead(live)
 	return errOutdated
 }

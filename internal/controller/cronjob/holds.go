@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/drover-dev/drover/internal/controller/informers"
@@ -21,6 +22,9 @@ import (
 
 // heldJobs indexes the Jobs that have spec.RecordFinalizer by holderKey.
 const heldJobs = "held"
+
+// finalizerRemoved marks a Job that has lost the finalizer, which the cache still shows.
+const finalizerRemoved reconcile.Mark = "finalizerRemoved"
 
 // holderKey returns the key whose sync removes the finalizer of j. For an orphan that is a key without a name, which no CronJob has.
 func (k *cronKind[C, J]) holderKey(j J) string {
@@ -47,8 +51,10 @@ func (c *Controller[C, J]) hasInterruptedStart(cron *spec.CronJob, m cronjob.Hol
 
 // syncHolds removes the finalizer from the CronJob's Jobs whose evidence is stored.
 func (s *cronSync[C, J]) syncHolds(ctx context.Context) error {
-	if len(s.c.heldBy(s.key)) == 0 && (s.role != spec.Observer || !s.c.hasInterruptedStart(s.facts, s.state.holds)) {
-		s.state.released, s.state.holds = nil, cronjob.HoldMemory{Unheld: s.state.holds.Unheld}
+	held := reconcile.Typed[metav1.Object](s.c.heldBy(s.key))
+	s.state.jobs.KeepMarks(held, finalizerRemoved)
+	if len(held) == 0 && (s.role != spec.Observer || !s.c.hasInterruptedStart(s.facts, s.state.holds)) {
+		s.state.holds = cronjob.HoldMemory{Unheld: s.state.holds.Unheld}
 		return nil
 	}
 	// Without the Backfills, a Job that one of them waits for would look unneeded. Every CronJob is enqueued once they are cached.
@@ -70,16 +76,15 @@ func (s *cronSync[C, J]) syncHolds(ctx context.Context) error {
 			errs = append(errs, fmt.Errorf("stopping the pods of deleted Job %s: %w", job.Name, err))
 		}
 	}
-	before := s.state.released
-	s.state.released = nil // keeps only the Jobs whose finalizer the cache still shows
 	for _, job := range holds.Release {
-		if !slices.Contains(before, job.UID) {
-			if err := s.c.release(ctx, s.facts.Namespace, job.Name, job.UID); err != nil {
-				errs = append(errs, err)
-				continue
-			}
+		if s.state.jobs.Has(job.UID, finalizerRemoved) {
+			continue
 		}
-		s.state.released = append(s.state.released, job.UID)
+		if err := s.c.release(ctx, s.facts.Namespace, job.Name, job.UID); err != nil {
+			errs = append(errs, err)
+			continue
+		}
+		s.state.jobs.Mark(job.UID, finalizerRemoved, "")
 	}
 	return errors.Join(errs...)
 }

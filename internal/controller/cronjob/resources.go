@@ -127,11 +127,7 @@ func (c *Controller[C, J]) backfillChanged(b *v1alpha1.Backfill) {
 
 func (c *Controller[C, J]) cachedBackfills(key string) []*v1alpha1.Backfill {
 	items, _ := c.backfills.cache.ByIndex(backfillsOfCronJob, key) // fails only for an unknown index
-	backfills := make([]*v1alpha1.Backfill, len(items))
-	for i, item := range items {
-		backfills[i] = item.(*v1alpha1.Backfill)
-	}
-	return backfills
+	return reconcile.Typed[*v1alpha1.Backfill](items)
 }
 
 func (c *Controller[C, J]) cachedHistory(cron *spec.CronJob) *v1alpha1.CronJobHistory {
@@ -144,22 +140,9 @@ func (c *Controller[C, J]) cachedHistory(cron *spec.CronJob) *v1alpha1.CronJobHi
 func (s *cronSync[C, J]) attach() {
 	s.history = s.state.history.Newest(s.c.cachedHistory(s.facts))
 
-	backfills, newer := s.c.cachedBackfills(s.key), s.state.backfills
-	s.state.backfills = nil // keeps only the versions that the cache lacks
-	for i, b := range backfills {
-		if written := newer[b.UID]; written != nil && !reconcile.IsAsNew(b, written) {
-			backfills[i] = written
-			s.state.rememberBackfill(written)
-		}
-	}
+	seen := informers.SeenVersion(s.c.backfills.cache, s.facts.Namespace)
+	backfills, _ := s.state.backfills.Merge(s.c.cachedBackfills(s.key), seen)
 	s.facts.Attach(s.history, backfills)
-}
-
-func (s *cronState[C]) rememberBackfill(b *v1alpha1.Backfill) {
-	if s.backfills == nil {
-		s.backfills = map[types.UID]*v1alpha1.Backfill{}
-	}
-	s.backfills[b.UID] = b
 }
 
 // writeHistory brings the CronJobHistory up to date; see cronjob.Memory.History for ledger.

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/drover-dev/drover/internal/apis/drover/v1alpha1"
@@ -24,12 +25,14 @@ const maxPrunedJobs = 2 * backfill.MaxParallel
 
 // cronState is what the controller remembers about one CronJob between syncs.
 type cronState[C apiObject] struct {
-	uid     types.UID
-	since   time.Time // when Drover began to handle the CronJob; only with Config.Marked
-	overlay reconcile.Overlay[C]
-	history reconcile.Overlay[*v1alpha1.CronJobHistory]
-	stale   atomic.Bool              // a Job or the clock has changed since the last decision
-	stats   atomic.Pointer[runStats] // nil before the first decision
+	uid       types.UID
+	since     time.Time // when Drover began to handle the CronJob; only with Config.Marked
+	overlay   reconcile.Overlay[C]
+	history   reconcile.Overlay[*v1alpha1.CronJobHistory]
+	backfills reconcile.Overlay[*v1alpha1.Backfill]
+	jobs      reconcile.Overlay[metav1.Object] // only the mark finalizerRemoved
+	stale     atomic.Bool                      // a Job or the clock has changed since the last decision
+	stats     atomic.Pointer[runStats]         // nil before the first decision
 
 	mu      sync.Mutex
 	deleted []spec.Child // finished Jobs that were deleted since the last decision
@@ -45,14 +48,12 @@ type cronState[C apiObject] struct {
 	wakeAt      time.Time          // of the next decision; zero if none is planned
 	writeAt     time.Time          // of a delayed write; zero if none is planned
 	deniedUntil time.Time          // before which a denied write of the CronJobHistory is not repeated
-	released    []types.UID        // Jobs that have lost their finalizer, which the cache still shows
 	holds       cronjob.HoldMemory // from the last review
 	afterWrite  bool               // decide again once the status is written
 
-	backfills       map[types.UID]*v1alpha1.Backfill // versions that are newer than the cache
-	backfillAt      time.Time                        // when a Backfill can continue or a hold ends; zero if none
-	pruned          []spec.Child                     // backfill Jobs taken from deleted, until their backfill has recorded them
-	reportedBlocked bool                             // the event for a backfill that lacks the CRDs was emitted
+	backfillAt      time.Time    // when a Backfill can continue or a hold ends; zero if none
+	pruned          []spec.Child // backfill Jobs taken from deleted, until their backfill has recorded them
+	reportedBlocked bool         // the event for a backfill that lacks the CRDs was emitted
 }
 
 // wakeBackfill requests a sync of the backfills no later than at, unless that is zero.

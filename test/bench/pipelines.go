@@ -66,7 +66,7 @@ const pipelinePodRuntime = 500 * time.Millisecond
 func (c *cluster) jobPipelines(ctx context.Context, n int) ([]metric, error) {
 	first, later := chains(n)
 	create := func(s pipelineStep) error {
-		j := &batchv1.Job{ObjectMeta: s.meta(pipeline.KindJob), Spec: jobSpec(pipelinePodRuntime)}
+		j := &batchv1.Job{ObjectMeta: s.meta("job"), Spec: jobSpec(pipelinePodRuntime)}
 		_, err := c.client.BatchV1().Jobs(loadNamespace).Create(ctx, j, metav1.CreateOptions{})
 		return err
 	}
@@ -80,7 +80,7 @@ func (c *cluster) cronPipelines(ctx context.Context, n int) ([]metric, error) {
 	at := time.Now().Add(2*time.Second + time.Duration(n*pipelineSteps)*setupPerCronJob).Truncate(time.Minute).Add(time.Minute).UTC()
 	err := forEach(append(first, later...), func(s pipelineStep) error {
 		_, err := c.client.BatchV1().CronJobs(loadNamespace).Create(ctx, &batchv1.CronJob{
-			ObjectMeta: s.meta(pipeline.KindCronJob),
+			ObjectMeta: s.meta("cronjob"),
 			Spec: batchv1.CronJobSpec{
 				Schedule: at.Format("4 15 * * *"), TimeZone: new("Etc/UTC"), JobTemplate: batchv1.JobTemplateSpec{Spec: jobSpec(pipelinePodRuntime)},
 			},

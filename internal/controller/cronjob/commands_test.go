@@ -24,6 +24,7 @@ import (
 	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/core/cronjob/view"
 	"github.com/drover-dev/drover/internal/core/pipeline"
+	"github.com/drover-dev/drover/internal/core/run"
 )
 
 // This file does what the commands do, with the functions that they call.
@@ -35,7 +36,7 @@ type views struct {
 	pipelines *view.Pipelines
 }
 
-func stepRef(name string) pipeline.Ref { return pipeline.Ref{Kind: pipeline.KindCronJob, Name: name} }
+func stepRef(name string) pipeline.Ref { return pipeline.Ref{Kind: run.KindCronJob, Name: name} }
 
 func (w *cronWorld) look() *views {
 	v := &views{observed: map[string]cronjob.Observed{}, histories: map[string][]record.Tick{}}
@@ -52,7 +53,7 @@ func (w *cronWorld) look() *views {
 			CronJob: facts, Rules: cronjob.Read(facts, w.c.zones.load, time.UTC), Now: w.clock.Now(), Options: cronjob.DefaultOptions(),
 		}
 		for _, j := range jobs {
-			if metav1.IsControlledBy(j, cron) || j.Annotations[pipeline.RunOfAnnotation] == stepRef(cron.Name).String() {
+			if metav1.IsControlledBy(j, cron) || j.Annotations[run.OfAnnotation] == stepRef(cron.Name).String() {
 				o.Children = append(o.Children, spec.ChildFromBatch(j))
 			}
 		}
@@ -123,7 +124,7 @@ func (w *cronWorld) repeat(old *batchv1.Job, rerun bool) (*batchv1.Job, error) {
 	}
 	name := fmt.Sprint(ref.Name, "-", due.Unix()/60, "-", verb, "-", w.cluster.Version())
 	next := &batchv1.Job{ObjectMeta: metav1.ObjectMeta{Namespace: old.Namespace, Name: name}}
-	pipeline.KeepRun(old, &next.ObjectMeta)
+	run.KeepScheduledTime(old, &next.ObjectMeta)
 	return w.cluster.Submit(next), nil
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/core/cronjob/view"
 	"github.com/drover-dev/drover/internal/core/pipeline"
+	"github.com/drover-dev/drover/internal/core/run"
 )
 
 // The simulated clock starts on 1 March 2026 at 12:00 UTC.
@@ -61,7 +62,7 @@ func (w *cronWorld) end(job string, how batchv1.JobConditionType) {
 // retry creates what "drover retry" does.
 func (w *cronWorld) retry(old *batchv1.Job) string {
 	next := &batchv1.Job{ObjectMeta: metav1.ObjectMeta{Namespace: old.Namespace, Name: old.Name + "-retry-1"}}
-	pipeline.KeepRun(old, &next.ObjectMeta)
+	run.KeepScheduledTime(old, &next.ObjectMeta)
 	return w.cluster.Submit(next).Name
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/core/pipeline"
+	"github.com/drover-dev/drover/internal/core/run"
 )
 
 // Cause is the first cause of a wait: the run furthest upstream that has not succeeded, or a step that cannot run at all.
@@ -88,7 +89,7 @@ func (t Tick) FirstCause() (c Cause, ok bool) {
 	if t.Outcome != Waiting && t.Outcome != SkippedDependency || CauseReason(reason).predicate() == "" {
 		return Cause{}, false
 	}
-	refs, err := pipeline.ParseAfter(step, pipeline.KindCronJob, pipeline.KindVolcanoCronJob)
+	refs, err := pipeline.ParseAfter(step, run.KindCronJob, run.KindVolcanoCronJob)
 	if err != nil {
 		return Cause{}, false
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/drover-dev/drover/internal/core/pipeline"
+	"github.com/drover-dev/drover/internal/core/run"
 	"github.com/drover-dev/drover/internal/core/schedule"
 )
 
@@ -36,9 +37,9 @@ func (c *CronJob) StartCondition() string {
 // Ref returns the name by which other CronJobs depend on c.
 func (c *CronJob) Ref() pipeline.Ref {
 	if c.Volcano {
-		return pipeline.Ref{Kind: pipeline.KindVolcanoCronJob, Name: c.Name}
+		return pipeline.Ref{Kind: run.KindVolcanoCronJob, Name: c.Name}
 	}
-	return pipeline.Ref{Kind: pipeline.KindCronJob, Name: c.Name}
+	return pipeline.Ref{Kind: run.KindCronJob, Name: c.Name}
 }
 
 func (n *annotationReader) conditions(c *CronJob) (parsed conditions) {

@@ -23,6 +23,7 @@ import (
 	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/core/job"
 	"github.com/drover-dev/drover/internal/core/pipeline"
+	"github.com/drover-dev/drover/internal/core/run"
 	"github.com/drover-dev/drover/internal/query"
 	"github.com/drover-dev/drover/internal/query/workload"
 )
@@ -212,7 +213,7 @@ func TestDetailShowsContainersEventsAndARedactedManifest(t *testing.T) {
 func TestARetriedRunOffersNoRetryAndAReusedNameListsItsRuns(t *testing.T) {
 	older := ranAt("j", time.Hour, clitest.Complete)
 	older.UID = "older"
-	ix := newIndex(t, fake.NewClientset(ranAt("j", 2*time.Hour, clitest.Failed), ranAt("again", 3*time.Hour, clitest.Failed, job.RetryOfAnnotation, "j")), older)
+	ix := newIndex(t, fake.NewClientset(ranAt("j", 2*time.Hour, clitest.Failed), ranAt("again", 3*time.Hour, clitest.Failed, run.RetryOfAnnotation, "j")), older)
 	d, err := ix.Detail(t.Context(), query.Ref{Kind: "job", Namespace: clitest.Namespace, Name: "j"})
 	must(t, err)
 	if len(d.Actions) > 0 || d.RetriedAs == nil || describeRuns(d.Namesakes) != "02:00 failed, 01:00 succeeded" {

@@ -20,6 +20,7 @@ import (
 	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/core/cronjob/view"
 	"github.com/drover-dev/drover/internal/core/pipeline"
+	"github.com/drover-dev/drover/internal/core/run"
 	"github.com/drover-dev/drover/internal/kubeclient/droverclient"
 	"github.com/drover-dev/drover/internal/query/workload"
 )
@@ -71,7 +72,7 @@ func cronChildOf(o metav1.Object, owner *Ref) *cronChild {
 	var c cronChild
 	if owner != nil && owner.isCron() {
 		c.cron = *owner
-	} else if ref, _, ok := pipeline.RunOf(o); ok {
+	} else if ref := run.CronJobOf(o); ref.IsCronJob() && !run.ScheduledTime(o).IsZero() {
 		c.cron = Ref{Kind: ref.Kind, Namespace: o.GetNamespace(), Name: ref.Name}
 	} else {
 		return nil

@@ -15,6 +15,7 @@ import (
 	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/core/cronjob/view"
 	"github.com/drover-dev/drover/internal/core/pipeline"
+	"github.com/drover-dev/drover/internal/core/run"
 	"github.com/drover-dev/drover/internal/query/workload"
 )
 
@@ -100,7 +101,7 @@ func (p *predictor) checkCronJobDependencies(ctx context.Context, o *object) err
 }
 
 func otherKindHint(pipelines *view.Pipelines, missing pipeline.Ref) string {
-	for _, kind := range []string{pipeline.KindCronJob, pipeline.KindVolcanoCronJob} {
+	for _, kind := range []string{run.KindCronJob, run.KindVolcanoCronJob} {
 		if other := (pipeline.Ref{Kind: kind, Name: missing.Name}); pipelines.Step(other) != nil {
 			return fmt.Sprintf("; did you mean %s?", other)
 		}

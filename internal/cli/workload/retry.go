@@ -23,6 +23,7 @@ import (
 	"github.com/drover-dev/drover/internal/core/cronjob"
 	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/core/job"
+	"github.com/drover-dev/drover/internal/core/run"
 	"github.com/drover-dev/drover/internal/query/workload"
 )
 
@@ -52,7 +53,7 @@ func NewCmdRetry(f *cmdutil.Factory) *cobra.Command {
 		Use:   "retry TARGET --failed",
 		Short: "Run the failed part of a Job, Volcano Job or JobFlow again",
 		Long: `Create a new workload that runs what a finished one did not complete. The old one is kept, and the annotation
-` + job.RetryOfAnnotation + ` names it. TARGET is NAME, job/NAME, vcjob/NAME or jobflow/NAME.
+` + run.RetryOfAnnotation + ` names it. TARGET is NAME, job/NAME, vcjob/NAME or jobflow/NAME.
 
   Indexed Job   runs the indexes that did not succeed, under the same numbers; its status lists the others as completed
   other Job     runs the missing completions

@@ -16,6 +16,7 @@ import (
 	"github.com/drover-dev/drover/internal/core/job"
 	"github.com/drover-dev/drover/internal/core/pipeline"
 	"github.com/drover-dev/drover/internal/core/pipeline/start"
+	"github.com/drover-dev/drover/internal/core/run"
 	"github.com/drover-dev/drover/internal/query/workload"
 )
 
@@ -30,7 +31,7 @@ func (o *retryOptions) rejectSecondRetry(ctx context.Context, client kubernetes.
 	err = meta.EachListItem(list, func(item runtime.Object) error {
 		w := item.(workload.Object)
 		taken[w.GetName()] = true
-		if of := w.GetAnnotations()[job.RetryOfAnnotation]; retryOf[of] == nil || workload.Older(retryOf[of], w) < 0 {
+		if of := w.GetAnnotations()[run.RetryOfAnnotation]; retryOf[of] == nil || workload.Older(retryOf[of], w) < 0 {
 			retryOf[of] = w
 		}
 		return nil

@@ -79,16 +79,17 @@ func (o *retryOptions) createVolcano(ctx context.Context, client kubernetes.Inte
 func (o *retryOptions) copyMeta(old metav1.Object) metav1.ObjectMeta {
 	m := metav1.ObjectMeta{Namespace: old.GetNamespace(), Labels: maps.Clone(old.GetLabels()), Annotations: maps.Clone(old.GetAnnotations())}
 	for _, key := range []string{
-		corev1.LastAppliedConfigAnnotation, job.RetryOfAnnotation, job.RerunOfAnnotation, batch.FlowOfKey, batch.TemplateOfKey, batch.ScheduledKey,
+		corev1.LastAppliedConfigAnnotation, run.RetryOfAnnotation, run.RerunOfAnnotation,
+		batch.FlowOfKey, batch.TemplateOfKey, batch.ScheduledKey,
 	} {
 		delete(m.Labels, key)
 		delete(m.Annotations, key)
 	}
 	start.ForRepeat(old, m.Annotations)
 	run.KeepScheduledTime(old, &m)
-	link := job.RerunOfAnnotation
+	link := run.RerunOfAnnotation
 	if o.Failed {
-		link = job.RetryOfAnnotation
+		link = run.RetryOfAnnotation
 	}
 	metav1.SetMetaDataAnnotation(&m, link, old.GetName())
 	return m

@@ -107,7 +107,7 @@ func TestRetryKeepsTheScheduledTime(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cron, scheduled, _ := pipeline.RunOf(retry)
+	cron, scheduled := run.CronJobOf(retry), run.ScheduledTime(retry)
 	if diff := cmp.Diff("cronjob/extract 2026-03-01T01:00:00Z", cron.String()+" "+scheduled.Format(time.RFC3339)); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}

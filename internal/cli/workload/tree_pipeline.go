@@ -19,6 +19,7 @@ import (
 	"github.com/drover-dev/drover/internal/core/cronjob/graph"
 	"github.com/drover-dev/drover/internal/core/cronjob/view"
 	"github.com/drover-dev/drover/internal/core/pipeline"
+	"github.com/drover-dev/drover/internal/core/run"
 	"github.com/drover-dev/drover/internal/query"
 	"github.com/drover-dev/drover/internal/query/workload"
 )
@@ -76,10 +77,10 @@ func stepLine(run view.StepRun, step *graph.Step, due time.Time, zone *time.Loca
 }
 
 // jobLine describes the Job that decides a run, and why it has failed or has not started.
-func (o *treeOptions) jobLine(ctx context.Context, client kubernetes.Interface, namespace string, run view.StepRun) string {
-	ref := pipeline.Ref{Kind: pipeline.KindJob, Name: run.Job}
-	if run.Step.Kind == pipeline.KindVolcanoCronJob {
-		ref.Kind = pipeline.KindVolcanoJob
+func (o *treeOptions) jobLine(ctx context.Context, client kubernetes.Interface, namespace string, r view.StepRun) string {
+	ref := pipeline.Ref{Kind: run.KindJob, Name: r.Job}
+	if r.Step.Kind == run.KindVolcanoCronJob {
+		ref.Kind = run.KindVolcanoJob
 	}
 	kind := workload.StepRef(ref).Kind
 	j, err := kind.Open(client, namespace).Get(ctx, ref.Name, metav1.GetOptions{})

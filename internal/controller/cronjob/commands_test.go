@@ -114,7 +114,7 @@ func (w *cronWorld) isRecorded(cron *batchv1.CronJob, job *batchv1.Job) bool {
 
 // repeat does what "retry" does, or "rerun". It returns the new Job, or why the command refuses.
 func (w *cronWorld) repeat(old *batchv1.Job, rerun bool) (*batchv1.Job, error) {
-	ref, due, _ := pipeline.RunOf(old)
+	ref, due := run.CronJobOf(old), run.ScheduledTime(old)
 	verb := record.ByRetry
 	if rerun {
 		verb = record.ByRerun

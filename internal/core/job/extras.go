@@ -39,7 +39,7 @@ const (
 
 // known lists Drover's annotations for Jobs. Others with its prefix are reported as typos.
 var known = append([]string{
-	BackoffAnnotation, StartTimeoutAnnotation, RetainFailedLogsAnnotation, RetryOfAnnotation, RerunOfAnnotation,
+	BackoffAnnotation, StartTimeoutAnnotation, run.RetainFailedLogsAnnotation, run.RetryOfAnnotation, run.RerunOfAnnotation,
 	run.RespectConcurrencyAnnotation,
 	ItemsAnnotation, StartTimeoutFromAnnotation, OOMRetryAnnotation, AvoidFailedNodesAnnotation,
 	RetryStateAnnotation, start.StateKey, run.OfAnnotation,
@@ -52,9 +52,8 @@ func Keys() pipeline.Keys { return pipeline.Keys{Owner: "Jobs", Known: known} }
 
 // Extras are the settings in a Job's annotations. The zero value changes nothing.
 type Extras struct {
-	Backoff          *backoff.Policy // nil: the default
-	StartTimeout     time.Duration   // 0: none
-	RetainFailedLogs bool
+	Backoff      *backoff.Policy // nil: the default
+	StartTimeout time.Duration   // 0: none
 
 	StartTimeoutFromBinding bool
 	OOMRetry                *OOMRetry // nil: none
@@ -123,7 +122,7 @@ func ExtrasOf(j *batchv1.Job) (x Extras, problems []string) {
 		return err
 	})
 	read(AvoidFailedNodesAnnotation, boolParser(&x.AvoidFailedNodes))
-	read(RetainFailedLogsAnnotation, boolParser(&x.RetainFailedLogs))
+	read(run.RetainFailedLogsAnnotation, boolParser(new(bool))) // only validated; see run.RetainsLogs
 	return x, append(problems, Keys().Ignored(j.Annotations)...)
 }
 

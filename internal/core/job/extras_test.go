@@ -25,7 +25,7 @@ func TestExtrasOf(t *testing.T) {
 		problem     string
 	}{
 		"none":                         {},
-		"all":                          {annotations: map[string]string{BackoffAnnotation: "base=2s,factor=1.5,max=1m", StartTimeoutAnnotation: "5m", run.RetainFailedLogsAnnotation: "true"}, want: Extras{Backoff: policy(2*time.Second, time.Minute, 1.5), StartTimeout: 5 * time.Minute, RetainFailedLogs: true}},
+		"all":                          {annotations: map[string]string{BackoffAnnotation: "base=2s,factor=1.5,max=1m", StartTimeoutAnnotation: "5m", run.RetainFailedLogsAnnotation: "true"}, want: Extras{Backoff: policy(2*time.Second, time.Minute, 1.5), StartTimeout: 5 * time.Minute}},
 		"one backoff key":              {annotations: map[string]string{BackoffAnnotation: "max=30s"}, want: Extras{Backoff: policy(10*time.Second, 30*time.Second, 2)}},
 		"a base above the default max": {annotations: map[string]string{BackoffAnnotation: "base=1h"}, want: Extras{Backoff: policy(time.Hour, time.Hour, 2)}},
 		"a base above the given max":   {annotations: map[string]string{BackoffAnnotation: "base=1h,max=1m"}, problem: "annotation drover.dev/backoff is ignored: base 1h0m0s is more than max 1m0s"},

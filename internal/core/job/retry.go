@@ -18,12 +18,6 @@ import (
 	"github.com/drover-dev/drover/internal/core/run"
 )
 
-// Annotations that link a Job to the one that it repeats.
-const (
-	RetryOfAnnotation = run.RetryOfAnnotation // name of the Job whose failed work it retries
-	RerunOfAnnotation = run.RerunOfAnnotation // name of the Job that it reruns
-)
-
 // Reasons why there is nothing to retry.
 var (
 	ErrNotFinished   = errors.New("it has not finished yet")

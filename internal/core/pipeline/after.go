@@ -27,20 +27,10 @@ const (
 	SkipDatesAnnotation = "drover.dev/skip-dates"
 	// RunEnvAnnotation set to "true" gives every run of a CronJob its scheduled time as environment variables.
 	RunEnvAnnotation = "drover.dev/run-env"
-	// RunOfAnnotation names the CronJob whose scheduled time a retry or rerun repeats.
-	RunOfAnnotation = run.OfAnnotation
 )
 
 // MaxUpstreams limits the entries of AfterAnnotation.
 const MaxUpstreams = 20
-
-// The kinds that can be upstreams.
-const (
-	KindJob            = run.KindJob
-	KindVolcanoJob     = run.KindVolcanoJob
-	KindCronJob        = run.KindCronJob
-	KindVolcanoCronJob = run.KindVolcanoCronJob
-)
 
 // Ref names a step of a pipeline, in the namespace of the object that refers to it.
 type Ref = run.Ref
@@ -70,12 +60,12 @@ func (d Dependency) String() string {
 
 // JobAfter returns the upstreams in the annotations of a Job or Volcano Job. See ParseAfter for errors.
 func JobAfter(annotations map[string]string) ([]Dependency, error) {
-	return after(annotations, KindJob, KindVolcanoJob)
+	return after(annotations, run.KindJob, run.KindVolcanoJob)
 }
 
 // CronJobAfter returns the upstreams in the annotations of a CronJob or Volcano CronJob. See ParseAfter for errors.
 func CronJobAfter(annotations map[string]string) ([]Dependency, error) {
-	return after(annotations, KindCronJob, KindVolcanoCronJob)
+	return after(annotations, run.KindCronJob, run.KindVolcanoCronJob)
 }
 
 func after(annotations map[string]string, kinds ...string) ([]Dependency, error) {

@@ -19,6 +19,7 @@ import (
 	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/core/cronjob/view"
 	"github.com/drover-dev/drover/internal/core/pipeline"
+	"github.com/drover-dev/drover/internal/core/run"
 	"github.com/drover-dev/drover/internal/kubeclient/droverclient"
 )
 
@@ -43,9 +44,9 @@ func LoadPipelines(ctx context.Context, client kubernetes.Interface, namespace s
 func LoadSteps(ctx context.Context, client kubernetes.Interface, namespace string, now time.Time) ([]*graph.Step, error) {
 	var all []*spec.CronJob
 	jobs := map[*spec.CronJob][]spec.Child{}
-	for _, kind := range []*Kind{Lookup(pipeline.KindCronJob), Lookup(pipeline.KindVolcanoCronJob)} {
+	for _, kind := range []*Kind{Lookup(run.KindCronJob), Lookup(run.KindVolcanoCronJob)} {
 		crons, err := listItems(ctx, client, namespace, kind)
-		isOptional := kind.Name == pipeline.KindVolcanoCronJob && apierrors.IsForbidden(err) && !dependsOnKind(all, kind.Name, now)
+		isOptional := kind.Name == run.KindVolcanoCronJob && apierrors.IsForbidden(err) && !dependsOnKind(all, kind.Name, now)
 		if isOptional || err == nil && len(crons) == 0 {
 			continue
 		}
@@ -120,7 +121,8 @@ func listRuns(ctx context.Context, client kubernetes.Interface, namespace string
 	jobs, err := listItems(ctx, client, namespace, Lookup(kind.Cron.Jobs))
 	runs := runsByCronJob{}
 	for _, job := range jobs {
-		if ref, _, ok := pipeline.RunOf(job.(metav1.Object)); ok && ref.Kind == kind.Name {
+		object := job.(metav1.Object)
+		if ref := run.CronJobOf(object); ref.Kind == kind.Name && !run.ScheduledTime(object).IsZero() {
 			child := kind.Cron.Child(job)
 			key := runsKey{uid: child.Controller}
 			if child.Repeat {

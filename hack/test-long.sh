@@ -11,6 +11,7 @@ hack/test.sh cluster || code=1
 long . ./internal/controller/{job,cronjob,vcjob,gang} -seeds 1000
 long . ./internal/controller/cronjob -run AYearOfAPipeline -years 5
 long . ./test/faults -long
+long . ./test/gangs -run Random -seeds 60 -parallel 4
 long standalone ./internal/node/runtime/host -long
 long . ./test/e2e -run 'Kill|AtAnyMoment|TestJobsFinish|TestJobsContinue' -kills 50 -fault-jobs 60
 RUNTIME=oci hack/upstream-e2e.sh || code=1

@@ -6,7 +6,7 @@
 //   - Runner waits for caches, runs the sync loops and retries failed syncs.
 //   - FairQueue divides workers between namespaces. Package limiter does the same for API requests.
 //   - Overlay keeps a controller's own writes visible until the informer cache has them. The only other records of such writes
-//     are the pure job.PodTracker and cronjob.Memory.
+//     are the pure job.PodTracker and cronjob.Memory, and the gang controller's sets of pods.
 //   - TTL deletes finished objects.
 //   - OutcomeOf, IsGone and IsTransient classify API errors.
 //

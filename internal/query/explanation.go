@@ -238,7 +238,7 @@ func (s *Source) explainCron(ctx context.Context, r *explain.Report, w *Workload
 	var recent []explain.CronRun
 	for _, run := range runs {
 		recent = append(recent, explain.CronRun{
-			Name: run.Name, State: string(run.State), Cause: run.Cause, Start: run.Start, End: run.End,
+			Name: run.Name, State: string(run.State), Cause: run.Cause, Scheduled: run.Scheduled, Start: run.Start, End: run.End,
 			Succeeded: run.State == Succeeded, Failed: run.State == Failed,
 		})
 	}

@@ -3,6 +3,7 @@
 package cronjob
 
 import (
+	"slices"
 	"time"
 
 	"github.com/drover-dev/drover/internal/cli/cmdutil"
@@ -45,18 +46,33 @@ func StartAdvice(f *cmdutil.Factory, ref workload.Ref, observed cronjob.Observed
 		return []string{f.Line("trigger %s", cronArg(ref)) + effect}
 	}
 	if step := StepOf(observed); step.CheckAttempt(due, record.ByTrigger) != nil {
-		return WaitAdvice(f, observed, step, due)
+		return waitAdvice(f, observed, step, due)
 	}
 	trigger := f.Line("trigger %s --for %s", cronArg(ref), localTime(observed, due))
 	if _, unmet := cronjob.DateFor(observed, due); unmet != nil {
-		return append(backfillAdvice(f, ref, observed, due), trigger+" --ignore-after")
+		return slices.Concat(causeAdvice(f, observed, due), backfillAdvice(f, ref, observed, due), []string{trigger + " --ignore-after"})
 	}
 	return []string{trigger + effect}
 }
 
-// WaitAdvice returns the commands that wait for the unfinished or requested attempt of a run of step, which is observed.CronJob or
+// UpstreamAdvice is StartAdvice for a run of an upstream of observed.CronJob.
+func UpstreamAdvice(f *cmdutil.Factory, observed cronjob.Observed, up *graph.Step, due time.Time) []string {
+	return StartAdvice(f, workload.StepRef(up.Ref), observedOf(observed, up), due)
+}
+
+// causeAdvice returns the command that waits for the upstream Job that holds a run, or nothing if no Job is the first cause.
+func causeAdvice(f *cmdutil.Factory, observed cronjob.Observed, due time.Time) []string {
+	g := graph.New(observed.Steps)
+	cause := g.Check(StepOf(observed), due).Cause
+	if cause == nil || cause.Reason != record.CauseUnfinished || cause.Job == "" || !hasJob(g.Step(cause.Step), cause.Job) {
+		return nil
+	}
+	return []string{f.Line("wait %s   # the upstream's Job", jobRef(workload.StepRef(cause.Step), cause.Job).Arg())}
+}
+
+// waitAdvice returns the commands that wait for the unfinished or requested attempt of a run of step, which is observed.CronJob or
 // one of its upstreams.
-func WaitAdvice(f *cmdutil.Factory, observed cronjob.Observed, step *graph.Step, due time.Time) []string {
+func waitAdvice(f *cmdutil.Factory, observed cronjob.Observed, step *graph.Step, due time.Time) []string {
 	ref := workload.StepRef(step.Ref)
 	if r := step.Run(due); r.State == record.RunRunning && hasJob(step, r.Job) {
 		return []string{f.Line("wait %s", jobRef(ref, r.Job).Arg())}
@@ -107,11 +123,11 @@ func backfillAdvice(f *cmdutil.Factory, ref workload.Ref, observed cronjob.Obser
 	if len(times) != 1 {
 		return nil
 	}
-	return upstreamAdvice(f, observed, times, line)
+	return withUpstreamAdvice(f, observed, times, line)
 }
 
-// upstreamAdvice returns line, which is a backfill of times, with --with-upstream if that would run anything.
-func upstreamAdvice(f *cmdutil.Factory, observed cronjob.Observed, times []cronjob.BackfillTime, line string) []string {
+// withUpstreamAdvice returns line, which is a backfill of times, with --with-upstream if that would run anything.
+func withUpstreamAdvice(f *cmdutil.Factory, observed cronjob.Observed, times []cronjob.BackfillTime, line string) []string {
 	upstreams, err := cronjob.PlanUpstreams(observed, times)
 	if err != nil {
 		return nil

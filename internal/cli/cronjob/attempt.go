@@ -37,7 +37,7 @@ func CheckAttempt(f *cmdutil.Factory, ref workload.Ref, observed cronjob.Observe
 	case !ok:
 		return err
 	case rejected.State != record.RunSucceeded:
-		return &cmdutil.Error{Err: err, Try: WaitAdvice(f, observed, step, due)}
+		return &cmdutil.Error{Err: err, Try: waitAdvice(f, observed, step, due)}
 	case hasJob(step, rejected.Job):
 		return &cmdutil.Error{Err: err, Try: []string{f.Line("rerun %s   # reruns everything", jobRef(ref, rejected.Job).Arg())}}
 	}

@@ -98,6 +98,7 @@ func (r *backfillRun) start(ctx context.Context) error {
 	req := target.request
 	if r.Range.failed {
 		r.noteUnknown(target, unseenTimes(target.observed, req))
+		r.noteHeldBack(target)
 	}
 	if !selected {
 		f.Printf("Nothing to run: no failed time is recorded.\n")
@@ -122,8 +123,11 @@ func (r *backfillRun) start(ctx context.Context) error {
 	if r.plans = append(r.plans, target); r.DryRun {
 		return r.list(r.plans)
 	}
-	for _, p := range r.plans {
+	for i, p := range r.plans {
 		if err := r.submit(ctx, p); err != nil {
+			if slices.ContainsFunc(r.plans[:i], func(p *plannedBackfill) bool { return !p.backfill.Done() }) {
+				f.Printf("The backfills that were requested continue. Repeat the command to request that of %s.\n", p.ref)
+			}
 			return err
 		}
 	}
@@ -371,7 +375,7 @@ func (r *backfillRun) repairAdvice(ctx context.Context, ref workload.Ref, b *bac
 	}
 	_, times, err := cronjob.PlanBackfill(observed, req)
 	if _, unmet := errors.AsType[*graph.UnmetError](err); unmet {
-		return upstreamAdvice(f, observed, times, line)
+		return withUpstreamAdvice(f, observed, times, line)
 	}
 	return []string{line + "   # repeats the failed times"}
 }

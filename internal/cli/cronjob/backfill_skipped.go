@@ -128,6 +128,32 @@ func (r *backfillRun) noteUnknown(p *plannedBackfill, times record.Times) {
 	p.unknown = append(p.unknown, times...).Sorted()
 }
 
+// noteHeldBack names the regular runs that were skipped because of an upstream. They never had an attempt, so "--failed" leaves them out.
+func (r *backfillRun) noteHeldBack(p *plannedBackfill) {
+	req, step := p.request, StepOf(p.observed)
+	req.Times = nil
+	var times record.Times
+	for _, t := range step.Ledger.Ticks {
+		due := t.Due
+		for n := 0; t.Outcome == record.SkippedDependency && n < min(t.Count, backfill.MaxRuns) && !due.IsZero(); n++ {
+			if run := step.Run(due); req.Covers(due) && run.State == record.RunSkipped && !run.Blocked {
+				times = append(times, due)
+			}
+			due = step.Earliest(due.Add(time.Second))
+		}
+	}
+	if len(times) == 0 {
+		return
+	}
+	r.Factory.Printf("Warning: --failed leaves out the regular runs that were skipped because of an upstream: %s\n", listTimes(p, times))
+	if len(p.request.Times) > 0 {
+		return // another backfill could not start before this one has finished
+	}
+	for _, line := range backfillAdvice(r.Factory, p.ref, p.observed, times[len(times)-1]) {
+		r.Factory.Printf("Try: %s\n", line)
+	}
+}
+
 func countTimes(times record.Times) string { return english.Plural(len(times), "scheduled time", "") }
 
 func listTimes(p *plannedBackfill, times record.Times) string {

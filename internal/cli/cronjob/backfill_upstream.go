@@ -51,7 +51,7 @@ func (r *backfillRun) plan(p *plannedBackfill) (err error) {
 	p.backfill, p.times, err = cronjob.PlanBackfill(p.observed, p.request)
 	if _, unmet := errors.AsType[*graph.UnmetError](err); unmet {
 		line := f.Line("backfill %s %s", cronArg(p.ref), strings.Join(r.flagArgs, " "))
-		try := append(upstreamAdvice(f, p.observed, p.times, line), line+" --ignore-after   # runs without them")
+		try := append(withUpstreamAdvice(f, p.observed, p.times, line), line+" --ignore-after   # runs without them")
 		return &cmdutil.Error{Err: err, Try: try}
 	}
 	return err

@@ -10,8 +10,10 @@ import (
 	"time"
 
 	coordinationv1 "k8s.io/api/coordination/v1"
+	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/uuid"
 	"k8s.io/client-go/kubernetes"
 	coordinationclient "k8s.io/client-go/kubernetes/typed/coordination/v1"
@@ -81,7 +83,7 @@ func (l cronLock) acquire(ctx context.Context) (*coordinationv1.Lease, error) {
 			LeaseDurationSeconds: new(int32(lockExpiry / time.Second)),
 		},
 	}
-	var seen string // the resource version of the other command's Lease
+	var seen coordinationv1.LeaseSpec // of the other command's Lease
 	var seenAt time.Time
 	for warned := false; ; {
 		lease, err := l.leases.Create(ctx, wanted, metav1.CreateOptions{FieldManager: cmdutil.FieldManager})
@@ -91,12 +93,12 @@ func (l cronLock) acquire(ctx context.Context) (*coordinationv1.Lease, error) {
 		other, err := l.leases.Get(ctx, l.name, metav1.GetOptions{})
 		switch {
 		case err != nil:
-		case seenAt.IsZero() || other.ResourceVersion != seen:
-			seen, seenAt = other.ResourceVersion, clock.Now()
+		case seenAt.IsZero() || !equality.Semantic.DeepEqual(other.Spec, seen):
+			seen, seenAt = other.Spec, clock.Now()
 		case clock.Since(seenAt) >= lockExpiry:
 			unchanged := metav1.Preconditions{UID: &other.UID, ResourceVersion: &other.ResourceVersion}
 			err = l.leases.Delete(ctx, l.name, metav1.DeleteOptions{Preconditions: &unchanged})
-		case clock.Since(seenAt) > lockRenewPeriod && !warned:
+		case clock.Since(seenAt) > 2*lockRenewPeriod && !warned:
 			warned = true
 			l.factory.Printf("Waiting up to %s for the Lease %s, which an interrupted command has left.\n", lockExpiry, l.name)
 		}
@@ -117,7 +119,7 @@ func (l cronLock) renew(ctx context.Context, lease *coordinationv1.Lease) bool {
 	for renewed := clock.Now(); ; {
 		select {
 		case <-ctx.Done():
-		case <-clock.After(lockRenewPeriod):
+		case <-clock.After(min(lockRenewPeriod, lockRenewDeadline-clock.Since(renewed))):
 		}
 		// The deadline comes first, because a process that was stopped can find ctx canceled when it continues.
 		now := clock.Now()
@@ -127,13 +129,13 @@ func (l cronLock) renew(ctx context.Context, lease *coordinationv1.Lease) bool {
 		if ctx.Err() != nil {
 			return true
 		}
-		next := lease.DeepCopy()
-		next.Spec.RenewTime = &metav1.MicroTime{Time: now}
-		request, cancel := context.WithTimeout(ctx, lockRenewPeriod)
-		next, err := l.leases.Update(request, next, metav1.UpdateOptions{FieldManager: cmdutil.FieldManager})
+		// An update would conflict for good once the response to one was lost. The UID keeps the patch from another command's Lease.
+		patch := fmt.Appendf(nil, `{"metadata":{"uid":%q},"spec":{"renewTime":%q}}`, lease.UID, now.UTC().Format(metav1.RFC3339Micro))
+		request, cancel := context.WithTimeout(ctx, lockRenewDeadline-now.Sub(renewed))
+		_, err := l.leases.Patch(request, l.name, types.MergePatchType, patch, metav1.PatchOptions{FieldManager: cmdutil.FieldManager})
 		cancel()
 		if err == nil {
-			lease, renewed = next, now
+			renewed = now
 		}
 	}
 }

@@ -211,9 +211,9 @@ func (o *triggerOptions) customize(start *spec.Start, observed cronjob.Observed,
 	}
 	switch {
 	case unmet != nil && !o.IgnoreAfter:
-		problem := &cmdutil.Error{Doing: "triggering " + o.Ref.String(), Err: unmet}
+		problem := &cmdutil.Error{Doing: "triggering " + o.Ref.String(), Err: unmet, Try: causeAdvice(f, observed, due)}
 		if counts && start.Override == nil {
-			problem.Try = backfillAdvice(f, o.Ref, observed, due)
+			problem.Try = append(problem.Try, backfillAdvice(f, o.Ref, observed, due)...)
 		}
 		problem.Try = append(problem.Try, o.line("--for", at, "--ignore-after"))
 		return problem

@@ -152,7 +152,9 @@ func TestAdvisedCommandsWork(t *testing.T) {
 	for _, lines := range []string{
 		"trigger a --for 2000-01-06",
 		"trigger b --for 2000-01-03",
+		"trigger b --for 2000-01-06",
 		"trigger b --for 2000-01-07",
+		"backfill b --failed --dates 2000-01-03..2000-01-04",
 		"trigger b --for 2000-01-02",
 		backfillA + "trigger a --for 1999-12-01",
 		backfillA + "trigger b --for 2000-01-03",
@@ -208,6 +210,7 @@ func TestEveryViewShowsTheNewestAttempt(t *testing.T) {
 			"tree cronjob/b --for 2000-01-05", "ls cronjobs",
 			"retry a-15786840 --failed", "rerun a-again-4", "history a --last 4", "explain cronjob/a", "tree cronjob/b", "ls cronjobs",
 			"backfill b --dates 2000-01-02 --rerun --ignore-after", "history b", "tree cronjob/b --for 2000-01-02", "ls cronjobs",
+			"trigger b --for 2000-01-07T03:00 --ignore-after", "explain cronjob/b",
 		} {
 			output, _ := c.run(t.Context(), line)
 			transcript.WriteString(output)
@@ -302,5 +305,22 @@ func TestACommandTakesOverTheLeaseOfOneThatWasKilled(t *testing.T) {
 		if _, err := leases.Get(t.Context(), left.Name, metav1.GetOptions{}); !apierrors.IsNotFound(err) {
 			t.Errorf("the Lease remains: %v", err)
 		}
+	})
+}
+
+func TestASlowCommandKeepsItsLease(t *testing.T) {
+	onRepairDay(t, func(t *testing.T) {
+		c := newRepairCluster()
+		var slow sync.WaitGroup
+		slow.Go(func() {
+			if output, err := (repairCluster{c.Clientset, 45 * time.Second}).run(t.Context(), "trigger a --for 2000-01-03"); err != nil {
+				t.Errorf("the first command failed:\n%s", output)
+			}
+		})
+		synctest.Wait()
+		if output, _ := c.run(t.Context(), "rerun a-again-3"); !strings.Contains(output, "is still running as a-m") {
+			t.Errorf("want the second command to name the Job of the first:\n%s", output)
+		}
+		slow.Wait()
 	})
 }

@@ -92,9 +92,7 @@ func (o *retryOptions) checkUpstreams(old workload.Object, origin *cronOrigin, s
 			continue
 		}
 		problem := &cmdutil.Error{Err: fmt.Errorf("its upstream %s has a later attempt for that time (%s)", need.Ref, upstream.State)}
-		if upstream.IsOpen() {
-			problem.Try = cronjobcli.WaitAdvice(f, origin.observed, up, need.Time)
-		}
+		problem.Try = cronjobcli.UpstreamAdvice(f, origin.observed, up, need.Time)
 		problem.Try = append(problem.Try, o.ownLine()+" --ignore-after   # runs on the upstream's output as it is")
 		return problem
 	}

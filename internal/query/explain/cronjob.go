@@ -33,7 +33,8 @@ const (
 // CronRun is a live or archived Job of a CronJob. The CronJob's own history lacks manual runs, and those from before it was recreated.
 type CronRun struct {
 	Name, State       string
-	Cause             string // the summary of its diagnosis
+	Cause             string    // the summary of its diagnosis
+	Scheduled         time.Time // zero for a plain trigger
 	Start, End        time.Time
 	Succeeded, Failed bool
 }
@@ -98,18 +99,28 @@ func cronJobText(o cronjob.Observed, runs []CronRun, warnings []corev1.Event) st
 		line("schedule", "%s (%s)", s, s.Describe())
 	}
 	line("policy", "%s, %s", o.Rules.Concurrency, english.Plural(len(c.Status.Active), "active Job", ""))
+	step := graph.NewStep(c, o.Rules, o.Children)
+	entries := withAttemptTimes(history, step)
 	if len(history) == 0 {
-		for _, run := range slices.Backward(runs[:min(len(runs), cronRecentRuns)]) {
+		others := slices.DeleteFunc(slices.Clone(runs), func(run CronRun) bool { return len(step.Attempts(run.Scheduled)) > 0 })
+		for _, run := range slices.Backward(others[:min(len(others), cronRecentRuns)]) {
 			line("run", "%s %s; %s", at(run.Start), run.Name, strings.TrimSuffix(run.State+"; "+run.Cause, "; "))
 		}
 	}
-	step := graph.NewStep(c, o.Rules, o.Children)
-	for _, t := range history[max(0, len(history)-cronRecentRuns):] {
+	entries = entries[max(0, len(entries)-cronRecentRuns):]
+	for _, t := range entries {
 		when := at(t.Due)
 		if t.Count > 1 {
 			when += fmt.Sprintf(" and %d more", t.Count-1)
 		}
 		line("run", "%s %s", when, describeRun(step, t, runs))
+	}
+	// Old failures matter only where dates are repaired, which is what a CronJob keeps results for.
+	if failed := step.FailedTimes(); step.Ledger.Results.Kept && len(entries) > 0 {
+		failed = slices.DeleteFunc(failed, func(due time.Time) bool { return !due.Before(entries[0].Due) })
+		if n := len(failed); n > 0 {
+			line("run", "%s not succeeded; the latest is %s", english.Plural(n, "earlier run has", "earlier runs have"), at(failed[n-1]))
+		}
 	}
 	if !summary.LastSuccess.IsZero() {
 		line("succeeded", "last at %s", at(summary.LastSuccess))
@@ -153,6 +164,18 @@ func cronJobText(o cronjob.Observed, runs []CronRun, warnings []corev1.Event) st
 	return b.String()
 }
 
+// withAttemptTimes adds an entry without an outcome for each time that only a backfill or a command has run, and sorts the result.
+func withAttemptTimes(history []record.Tick, step *graph.Step) []record.Tick {
+	entries := slices.Clone(history)
+	for _, due := range step.AttemptTimes() {
+		if !slices.ContainsFunc(history, func(t record.Tick) bool { return !due.Before(t.Due) && !due.After(t.Through) }) {
+			entries = append(entries, record.Tick{Due: due, Through: due, Count: 1})
+		}
+	}
+	slices.SortStableFunc(entries, func(a, b record.Tick) int { return a.Due.Compare(b.Due) })
+	return entries
+}
+
 // describeRun describes an entry of the run history. If its time has been attempted again, the newest attempt decides.
 func describeRun(step *graph.Step, t record.Tick, runs []CronRun) string {
 	outcome, job, result, why := Outcome(t), t.Job(step.Ref.Name), t.Result, view.Why(t)
@@ -168,6 +191,8 @@ func describeRun(step *graph.Step, t record.Tick, runs []CronRun) string {
 	case n > 0 && run.Job != "" && run.Job != job:
 		a := attempts[n-1]
 		outcome, job, result, why = fmt.Sprintf("attempt %d, by %s", n, a.Starter), a.Job, a.Result, ""
+	case t.Outcome == 0, run.Blocked:
+		outcome, job, result, why = string(run.State), run.Job, "", ""
 	case t.Inferred && result == spec.Complete && run.State != record.RunSucceeded:
 		result = spec.Unknown // a manual Job may have set the status that it was inferred from
 	}

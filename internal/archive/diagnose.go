@@ -3,8 +3,6 @@
 package archive
 
 import (
-	"encoding/json"
-
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -17,18 +15,21 @@ import (
 const diagnosedPods = 25
 
 // diagnose returns the diagnosis of a stored run, or ErrNotFound.
-func (read rowReader) diagnose(run types.UID) (*diagnosis.Diagnosis, error) {
+func (read rowReader) diagnose(run types.UID, warnings ...Warning) (*diagnosis.Diagnosis, error) {
 	workload, err := read.object(run)
 	if err != nil {
 		return nil, err
 	}
 	o := diagnosis.Observed{Workload: workload}
+	for _, w := range warnings {
+		o.Events = append(o.Events, w.Event(workload.(metav1.Object).GetNamespace()))
+	}
 	if f, ok := workload.(*flow.JobFlow); ok {
 		var step types.UID
 		const query = `SELECT uid FROM runs WHERE name = $1 AND namespace = $2 AND kind = 'vcjob' AND owner_name = $3 AND created >= $4
 			ORDER BY started, id LIMIT 1`
 		if err = read(query, []any{diagnosis.FailedStep(f), f.Namespace, f.Name, f.CreationTimestamp.Unix()}, []any{&step}, nil); step != "" {
-			o.Step, err = read.diagnose(step)
+			o.Step, err = read.diagnose(step, read.findings(step).Warnings...)
 		}
 		return diagnosis.Diagnose(o), err
 	}
@@ -71,11 +72,21 @@ func (t *Tx) storeDiagnosis(run types.UID) error {
 }
 
 func (t *Tx) updateDiagnosis(run types.UID) error {
-	d, err := rowReader(t.rows).diagnose(run)
-	if err != nil {
+	read := rowReader(t.rows)
+	f := read.findings(run)
+	var err error
+	if f.Diagnosis, err = read.diagnose(run, f.Warnings...); err != nil {
 		return err
 	}
-	data, _ := json.Marshal(d) // without it, readers compute the diagnosis
-	_, err = t.exec("UPDATE runs SET diagnosis = $2 WHERE uid = $1", run, string(data))
-	return err
+	if f.Diagnosis == nil { // lists would read the warnings as an empty diagnosis
+		f.Warnings = nil
+	}
+	return t.putFindings(run, f)
+}
+
+// findings returns nothing on errors, as with schema version 1. In a transaction, the next statement reports them.
+func (read rowReader) findings(run types.UID) findings {
+	var stored *string
+	_ = read("SELECT diagnosis FROM runs WHERE uid = $1", []any{run}, []any{&stored}, nil)
+	return decodeFindings(stored)
 }

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/drover-dev/drover/internal/podlogs"
 )
 
 const (
@@ -14,6 +16,9 @@ const (
 	maxLogBlock = 32 << 10
 	// MinLogLimit is the smallest limit that leaves room for a head and a tail.
 	MinLogLimit = 16 << 10
+
+	recordTime     = "2006-01-02T15:04:05.000000000Z"
+	omissionNotice = podlogs.NoticePrefix + "the middle of this log is not archived"
 )
 
 // LogBuffer collects the head and the tail of a log. It compresses them as they arrive, so that many logs can be followed at once. It is
@@ -26,6 +31,7 @@ type LogBuffer struct {
 	headBytes  int
 	tailBytes  int
 	omitted    bool
+	midLine    bool // the last record continues
 }
 
 // logBlock is a zstd frame of whole records.
@@ -44,10 +50,31 @@ func (b *LogBuffer) Append(at time.Time, text []byte, continues bool) {
 	if len(b.open) == 0 {
 		b.openTime = at
 	}
-	b.open = appendRecord(b.open, at, text, continues)
+	b.open, b.midLine = appendRecord(b.open, at, text, continues), continues
 	if len(b.open) >= min(maxLogBlock, b.limit/16) {
 		b.closeBlock(continues)
 	}
+}
+
+// AppendNotice adds a line that says what is missing at this place.
+func (b *LogBuffer) AppendNotice(at time.Time, text string) {
+	if len(b.open) == 0 {
+		b.openTime = at
+	}
+	b.open, b.midLine = appendNotice(b.open, at, podlogs.NoticePrefix+text+"]", b.midLine), false
+}
+
+// Omits reports whether the lines just before a time are in the omitted middle.
+func (b *LogBuffer) Omits(at time.Time) bool {
+	return b.omitted && at.After(b.head[len(b.head)-1].start) && !at.After(b.tail[0].start)
+}
+
+// appendNotice writes to the stream stderr, which tells a notice from captured output.
+func appendNotice(records []byte, at time.Time, notice string, midLine bool) []byte {
+	if midLine {
+		records = appendRecord(records, at, nil, false)
+	}
+	return fmt.Appendf(records, "%s stderr F %s\n", at.UTC().Format(recordTime), notice)
 }
 
 // appendRecord uses the format of package podlogs.
@@ -56,7 +83,7 @@ func appendRecord(records []byte, at time.Time, text []byte, continues bool) []b
 	if continues {
 		tag = " stdout P "
 	}
-	records = append(at.UTC().AppendFormat(records, "2006-01-02T15:04:05.000000000Z"), tag...)
+	records = append(at.UTC().AppendFormat(records, recordTime), tag...)
 	return append(append(records, text...), '\n')
 }
 
@@ -81,12 +108,8 @@ func (b *LogBuffer) Data() (data []byte) {
 		data = append(data, block.data...)
 	}
 	if b.omitted {
-		var notice []byte
-		if b.head[len(b.head)-1].midLine {
-			notice = appendRecord(nil, b.tail[0].start, nil, false)
-		}
-		text := fmt.Appendf(nil, "[drover: the middle of this log is not archived, because it exceeded %d KiB]", b.limit>>10)
-		data = encoder().EncodeAll(appendRecord(notice, b.tail[0].start, text, false), data)
+		notice := fmt.Sprintf("%s, because it exceeded %d KiB]", omissionNotice, b.limit>>10)
+		data = encoder().EncodeAll(appendNotice(nil, b.tail[0].start, notice, b.head[len(b.head)-1].midLine), data)
 	}
 	for _, block := range b.tail {
 		data = append(data, block.data...)

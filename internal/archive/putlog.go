@@ -9,6 +9,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/drover-dev/drover/internal/podlogs"
 )
 
 // failedLogBonus is how much younger the log of a failed pod counts when logs are pruned.
@@ -21,7 +23,7 @@ type LogState int
 const (
 	LogComplete LogState = iota
 	LogExcluded          // it must not be stored
-	LogPartial           // its end may be missing
+	LogPartial           // parts may be missing: the end if it has a note, and wherever it has a notice
 	LogLost
 	// LogPending is stored with the pod, before its log is read. If the recorder dies in between, the log is marked all the same.
 	LogPending
@@ -34,6 +36,7 @@ type Log struct {
 	State     LogState
 	Note      string // why it is not complete
 	Data      []byte // from a LogBuffer
+	Extends   bool   // it continues the stored log, and replaces that even if it compresses better
 }
 
 const putChunk = `INSERT INTO logs (pod_uid, run_uid, container, attempt, chunk, rank, size, data, state, note)
@@ -41,7 +44,7 @@ const putChunk = `INSERT INTO logs (pod_uid, run_uid, container, attempt, chunk,
 	FROM pods WHERE uid = $1 AND logs_pruned = 0
 	ON CONFLICT (pod_uid, container, attempt, chunk) DO UPDATE SET
 	rank = excluded.rank, size = excluded.size, data = excluded.data, state = excluded.state, note = excluded.note
-	WHERE excluded.state < logs.state OR excluded.state = logs.state AND excluded.size > logs.size`
+	WHERE excluded.state < logs.state OR excluded.state = logs.state AND (excluded.size > logs.size OR CAST($10 AS INTEGER) = 1)`
 
 // PutCaptured stores a log, unless a better one is stored. It also stores the pod if that is missing, because a container can exit long
 // before its pod finishes.
@@ -60,7 +63,7 @@ func (t *Tx) putChunk(pod types.UID, chunk int, log Log) (changed int64, err err
 	if log.Data == nil {
 		log.Data = []byte{} // not NULL
 	}
-	return t.exec(putChunk, pod, log.Container, log.Attempt, chunk, int64(failedLogBonus.Seconds()), len(log.Data), log.Data, log.State, log.Note)
+	return t.exec(putChunk, pod, log.Container, log.Attempt, chunk, int64(failedLogBonus.Seconds()), len(log.Data), log.Data, log.State, log.Note, log.Extends)
 }
 
 // PutLog stores the records of one attempt of a container, unless they are stored already. The pod must have been Put.
@@ -70,12 +73,17 @@ func (t *Tx) PutLog(pod types.UID, container string, attempt int32, records io.R
 		return err
 	}
 	var buf bytes.Buffer
+	log := Log{Container: container, Attempt: attempt}
 	for chunk := 0; ; chunk++ {
 		buf.Reset()
 		if n, err := buf.ReadFrom(io.LimitReader(records, chunkSize)); err != nil || n == 0 {
 			return err
 		}
-		if _, err := t.putChunk(pod, chunk, Log{Container: container, Attempt: attempt, Data: encoder().EncodeAll(buf.Bytes(), nil)}); err != nil {
+		if chunk == 0 && podlogs.LacksOutput(buf.Bytes()) {
+			log.State = LogPartial
+		}
+		log.Data = encoder().EncodeAll(buf.Bytes(), nil)
+		if _, err := t.putChunk(pod, chunk, log); err != nil {
 			return err
 		}
 	}

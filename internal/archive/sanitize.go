@@ -21,7 +21,9 @@ func Sanitize(obj runtime.Object) runtime.Object {
 	sanitizeMeta(obj.(metav1.Object))
 	switch o := obj.(type) {
 	case *corev1.Pod:
-		sanitizePodSpec(&o.Spec)
+		if sanitizePodSpec(&o.Spec); !KeepsLogs(o) {
+			RemoveOutput(o)
+		}
 	case *batchv1.Job:
 		sanitizeTemplate(&o.Spec.Template)
 	case *batchv1.CronJob:

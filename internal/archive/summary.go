@@ -14,6 +14,7 @@ import (
 	"github.com/drover-dev/drover/internal/core/diagnosis"
 	"github.com/drover-dev/drover/internal/core/podstate"
 	"github.com/drover-dev/drover/internal/core/run"
+	"github.com/drover-dev/drover/internal/podlogs"
 )
 
 // Wanted reports whether Tx.Put stores obj: a run, or a pod of a run, that has finished or been deleted. It also stores a stuck
@@ -80,7 +81,7 @@ type podSummary struct {
 func summarizePod(pod *corev1.Pod, deletedAt time.Time) podSummary {
 	s := podSummary{attempts: 1, severity: diagnosis.Severity(pod)}
 	for _, status := range slices.Concat(pod.Status.ContainerStatuses, pod.Status.InitContainerStatuses) {
-		s.attempts += int(status.RestartCount)
+		s.attempts += int(podlogs.ActualStatus(status).RestartCount)
 		for _, exit := range []*corev1.ContainerStateTerminated{status.State.Terminated, status.LastTerminationState.Terminated} {
 			if exit != nil {
 				s.finished = latest(s.finished, exit.FinishedAt.Time)

@@ -25,6 +25,7 @@ import (
 	fakerest "k8s.io/client-go/rest/fake"
 
 	"github.com/drover-dev/drover/internal/notify/sender"
+	"github.com/drover-dev/drover/internal/podlogs"
 	"github.com/drover-dev/drover/internal/testutil/fakecrd"
 )
 
@@ -126,9 +127,9 @@ func (stalledArchive) Pods(ctx context.Context, _ types.UID, _ int) ([]*corev1.P
 	return nil, false, ctx.Err()
 }
 
-func (stalledArchive) Log(ctx context.Context, _ *corev1.Pod, _ *corev1.PodLogOptions) ([]byte, error) {
+func (stalledArchive) Log(ctx context.Context, _ *corev1.Pod, _ string, _ bool, _ podlogs.Options, _ io.Writer) error {
 	<-ctx.Done()
-	return nil, ctx.Err()
+	return ctx.Err()
 }
 
 func TestSlowArchiveDelaysNoOtherMessage(t *testing.T) {

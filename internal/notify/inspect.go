@@ -3,7 +3,9 @@
 package notify
 
 import (
+	"bytes"
 	"context"
+	"io"
 	"slices"
 	"sync"
 	"time"
@@ -17,6 +19,7 @@ import (
 	"github.com/drover-dev/drover/internal/apis/volcano/flow"
 	"github.com/drover-dev/drover/internal/core/diagnosis"
 	"github.com/drover-dev/drover/internal/core/vcjob"
+	"github.com/drover-dev/drover/internal/podlogs"
 )
 
 const (
@@ -39,8 +42,7 @@ const (
 type Archive interface {
 	// Pods returns up to limit pods of a run, failed ones first. recorded is false until the run is archived.
 	Pods(ctx context.Context, run types.UID, limit int) (pods []*corev1.Pod, recorded bool, err error)
-	// Log returns the log of a container.
-	Log(ctx context.Context, pod *corev1.Pod, options *corev1.PodLogOptions) ([]byte, error)
+	podlogs.Archive
 }
 
 // findings is the result of an inspection. If err is set, the diagnosis rests on less than it could.
@@ -204,15 +206,18 @@ func (n *Notifier) inspect(ctx context.Context, w *workload, fields string) (fou
 func (n *Notifier) readLog(ctx context.Context, found findings, lines int) string {
 	pod, d := found.pod(), found.diagnosis
 	options := corev1.PodLogOptions{Container: d.Container, Previous: d.Previous, TailLines: new(int64(lines)), LimitBytes: new(int64(maxLogRead))}
-	live, cancel := context.WithTimeout(ctx, requestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, 2*requestTimeout) // for the node and for the archive
 	defer cancel()
-	release := n.requests.acquire(live, pod.Namespace+"/logs")
-	text, err := n.kube.CoreV1().Pods(pod.Namespace).GetLogs(pod.Name, &options).DoRaw(live)
-	if release(); (err != nil || len(text) == 0) && n.Archive != nil {
+	node := func(ctx context.Context, namespace, name string, o *corev1.PodLogOptions) (io.ReadCloser, error) {
 		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 		defer cancel()
-		text, err = n.Archive.Log(ctx, pod, &options)
+		defer n.requests.acquire(ctx, namespace+"/logs")()
+		text, err := n.kube.CoreV1().Pods(namespace).GetLogs(name, o).DoRaw(ctx)
+		return io.NopCloser(bytes.NewReader(text)), err
 	}
+	var log bytes.Buffer
+	err := podlogs.Copies{Node: node, Archive: n.Archive, NodeFirst: true}.Read(ctx, pod, options, &log)
+	text := log.Bytes()
 	if err != nil {
 		n.log.Warn("Could not read the log of a failed pod", "pod", pod.Namespace+"/"+pod.Name, "err", err)
 		return ""

@@ -6,7 +6,7 @@
 // partial line that continues in the next record. The runtime writes and rotates the files; this package reads and
 // trims them.
 //
-// Start reading at Read.
+// Start reading at Read for the files, and at Copies.Read for a log that a node or the run archive may have.
 package podlogs
 
 import (
@@ -48,6 +48,16 @@ func Path(podDir, container string, attempt int32) string {
 // programs use it as their log and could fill the machine's memory.
 func MessagePath(path string) string { return strings.TrimSuffix(path, ".log") + ".message" }
 
+// MarkDropped records that output of the attempt whose log is at path has been deleted or was never written. The marker is an empty file,
+// which a full disk usually still takes. The node's event reports the loss in any case.
+func MarkDropped(path string) { _ = os.WriteFile(droppedPath(path), nil, 0o600) }
+
+// droppedPath also accepts the path of a rotated file.
+func droppedPath(path string) string {
+	number, _, _ := strings.Cut(filepath.Base(path), ".")
+	return filepath.Join(filepath.Dir(path), number+".dropped")
+}
+
 // RemoveAttempt deletes an attempt's log, its rotated files and its termination message.
 func RemoveAttempt(path string) error {
 	files, err := generations(path)
@@ -55,7 +65,7 @@ func RemoveAttempt(path string) error {
 		return err
 	}
 	var errs []error
-	for _, f := range append(files, MessagePath(path)) {
+	for _, f := range append(files, MessagePath(path), droppedPath(path)) {
 		if err := os.Remove(f); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			errs = append(errs, err)
 		}

@@ -3,13 +3,16 @@
 package podlogs
 
 import (
+	"bufio"
 	"bytes"
+	"cmp"
 	"errors"
 	"io"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // EachAttempt calls visit with the raw records of every attempt in the log directory of a pod that no longer runs.
@@ -44,7 +47,23 @@ func withRecords(path string, use func(io.Reader) error) error {
 		defer func() { _ = file.Close() }() // it was only read
 		files = append(files, file)
 	}
+	if marker, err := os.Stat(droppedPath(path)); err == nil {
+		records := bufio.NewReader(io.MultiReader(files...))
+		first, _ := records.Peek(headerBytes) // use gets the same error
+		at, _, _ := CutTimestamp(first)
+		notice := cmp.Or(at, marker.ModTime()).UTC().Format(time.RFC3339Nano) + droppedRecord
+		return use(io.MultiReader(strings.NewReader(notice), records))
+	}
 	return use(io.MultiReader(files...))
+}
+
+// droppedRecord is the first record, after its time, of a log for which MarkDropped was called.
+const droppedRecord = " stderr F " + NoticePrefix + "parts of this log may be missing: it exceeded a limit of the node, or the disk was full]\n"
+
+// LacksOutput reports whether the records that EachAttempt passes on begin with the notice of MarkDropped.
+func LacksOutput(records []byte) bool {
+	_, rest, _ := bytes.Cut(records, []byte(" "))
+	return bytes.HasPrefix(rest, []byte(droppedRecord[1:]))
 }
 
 // Format is like Read for records in memory. It writes both streams to out and does not follow.

@@ -57,6 +57,7 @@ func SortForTrimming(files []File) {
 // Trim deletes a rotated file, or truncates a current one, and returns the bytes freed. With keepTail, which is safe only when nothing
 // writes to the file, a file larger than TailBytes keeps its last records. Trim needs no free disk space.
 func (f File) Trim(keepTail bool) (int64, error) {
+	defer MarkDropped(f.Path) // once there is space for it
 	if f.Rotated {
 		return f.Size, os.Remove(f.Path)
 	}

@@ -28,6 +28,7 @@ type Archive interface {
 	Gaps(ctx context.Context, f archive.Filter) ([]archive.Gap, error)
 	Object(ctx context.Context, run types.UID) (runtime.Object, error)
 	Pods(ctx context.Context, run types.UID, limit int) ([]*corev1.Pod, error)
+	Warnings(ctx context.Context, run types.UID) ([]corev1.Event, error)
 	Log(ctx context.Context, pod *corev1.Pod, container string, previous bool, o podlogs.Options, out io.Writer) error
 	Check(ctx context.Context) error
 	Close() error

@@ -10,6 +10,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/drover-dev/drover/internal/core/podstate"
+	"github.com/drover-dev/drover/internal/podlogs"
 	"github.com/drover-dev/drover/internal/query/workload"
 )
 
@@ -42,12 +43,7 @@ func listAttempts(live, deleted []*corev1.Pod) (attempts []Attempt, total int) {
 
 // containerAttempts returns the last two runs of the container of a, which is all that a pod's status records.
 func containerAttempts(a Attempt, p *corev1.Pod, deleted bool) (attempts []Attempt) {
-	var status corev1.ContainerStatus
-	for _, s := range slices.Concat(p.Status.InitContainerStatuses, p.Status.ContainerStatuses) {
-		if s.Name == a.Container {
-			status = s
-		}
-	}
+	status, _ := podlogs.StatusOf(p, a.Container)
 	if last := status.LastTerminationState.Terminated; last != nil {
 		attempts = append(attempts, a.exited(last))
 		attempts[0].Previous = status.State.Waiting == nil // until the restart, its log is still the current one

@@ -59,7 +59,7 @@ func (s *Source) DiagnoseAll(ctx context.Context, all []*Workload) map[types.UID
 	return found
 }
 
-// lacksCause reports whether a stored diagnosis may improve with events, which the archive does not have.
+// lacksCause reports whether a diagnosis may improve with events.
 func lacksCause(d *diagnosis.Diagnosis) bool {
 	return d.Category == diagnosis.Unknown || d.Category == diagnosis.Deadline && d.Container == ""
 }
@@ -78,8 +78,15 @@ func (s *Source) diagnoseJob(ctx context.Context, w *Workload, r *podReader) *di
 	if d != nil && d.State == diagnosis.Failed && slices.Contains(selfEvident, d.Category) {
 		return d
 	}
-	o.Events = r.warnings(ctx, w.Namespace, eventSubjects(w, d, o.Pods))
-	return diagnosis.Diagnose(o)
+	o.Events = s.withArchivedWarnings(ctx, w, r.warnings(ctx, w.Namespace, eventSubjects(w, d, o.Pods)))
+	if d = diagnosis.Diagnose(o); d != nil && d.State == diagnosis.Failed && lacksCause(d) {
+		// A user who may not list events or pods gets the cause that was stored with the run, as in lists.
+		record := w.Run
+		if s.addExitCode(ctx, &record); record.Diagnosis != nil && !lacksCause(record.Diagnosis) {
+			return record.Diagnosis
+		}
+	}
+	return d
 }
 
 // hasDeletedPods reports whether pods that may explain w are missing from live.

@@ -200,10 +200,14 @@ func (s *Source) explainArchived(ctx context.Context, r *explain.Report, w *Work
 		explain.AddJobDetails(r, j)
 	}
 	if w.LostLogs > 0 {
-		r.Line("warning", "the log of %s was lost before it could be archived", english.Plural(w.LostLogs, "pod", ""))
+		r.Line("warning", "the log of %s could not be archived completely", english.Plural(w.LostLogs, "pod", ""))
 	}
 	pods, err := s.DeletedPods(ctx, w, nil, maxAttempts)
 	s.addPodResults(ctx, r, w, pods)
+	isKnown := func(e corev1.Event) bool { // from the pods' results and the cause
+		return string(e.InvolvedObject.UID) != w.UID || w.Diagnosis != nil && e.Reason == w.Diagnosis.Reason
+	}
+	r.Warning(workload.NewestWarning(slices.DeleteFunc(s.withArchivedWarnings(ctx, w, nil), isKnown)), s.Clock.Now())
 	return err
 }
 

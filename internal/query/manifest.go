@@ -83,6 +83,7 @@ func podsWithEvents(d *diagnosis.Diagnosis, pods []*corev1.Pod) (uids []types.UI
 
 // listEvents returns the newest events of w and of the given pods, and the number of all. It omits those that cannot be listed.
 func (s *Source) listEvents(ctx context.Context, w *Workload, pods []types.UID) (events []Event, total int) {
+	var live []corev1.Event
 	for _, uid := range append(pods, w.Object.GetUID()) {
 		list, err := s.Client.CoreV1().Events(w.Namespace).List(ctx, metav1.ListOptions{FieldSelector: "involvedObject.uid=" + string(uid)})
 		if err != nil {
@@ -90,9 +91,12 @@ func (s *Source) listEvents(ctx context.Context, w *Workload, pods []types.UID) 
 		}
 		for _, e := range slices.Backward(list.Items) { // names end with the time, which orders the events of one second
 			if e.InvolvedObject.UID == uid {
-				events = append(events, eventOf(&e))
+				live = append(live, e)
 			}
 		}
+	}
+	for _, e := range s.withArchivedWarnings(ctx, w, live) {
+		events = append(events, eventOf(&e))
 	}
 	slices.SortStableFunc(events, func(a, b Event) int { return b.Time.Compare(a.Time) })
 	return page(events, 0, maxEvents), len(events)

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/drover-dev/drover/internal/podlogs"
 	"github.com/drover-dev/drover/internal/query/workload"
 )
 
@@ -41,7 +42,8 @@ type LogLine struct {
 // logSource is an attempt of a run, or of a step of a JobFlow.
 type logSource struct {
 	Attempt
-	run Ref
+	run     Ref
+	earlier *corev1.Pod // selects an attempt before the last two in the archive; nil for those two
 }
 
 // MergedLogs returns the last tail lines of a run's containers or, for a JobFlow, of those of all its steps. It reads at most 50
@@ -63,7 +65,11 @@ func (ix *Index) MergedLogs(ctx context.Context, ref Ref, tail int) (*MergedLog,
 		streams.Go(func() error {
 			logs[i].Limit = maxMergedBytes
 			options := corev1.PodLogOptions{Container: s.Container, Previous: s.Previous, Timestamps: true, TailLines: new(int64(tail))}
-			errs[i] = ix.LogsWith(ctx, s.run, s.Pod, options, &logs[i])
+			if s.earlier != nil {
+				errs[i] = podlogs.Copies{Archive: ix.Archive}.Read(ctx, s.earlier, options, &logs[i])
+			} else {
+				errs[i] = ix.LogsWith(ctx, s.run, s.Pod, options, &logs[i])
+			}
 			return nil
 		})
 	}
@@ -102,6 +108,7 @@ func (ix *Index) logSources(ctx context.Context, ref Ref) (sources []logSource, 
 			}
 		}
 	}
+	var earlier []logSource
 	for _, run := range runs {
 		live, deleted, err := ix.podsOf(ctx, run)
 		if err != nil {
@@ -109,12 +116,30 @@ func (ix *Index) logSources(ctx context.Context, ref Ref) (sources []logSource, 
 		}
 		attempts, _ := listAttempts(live, deleted)
 		for _, a := range attempts {
-			if !a.Start.IsZero() {
-				sources = append(sources, logSource{a, run.Ref})
+			// The kubelet reports no times for the container of an evicted pod.
+			if !a.Start.IsZero() || a.Reason == podlogs.ReasonStatusUnknown {
+				sources = append(sources, logSource{Attempt: a, run: run.Ref})
+			}
+		}
+		if ix.ArchivesAllAttempts() {
+			earlier = append(earlier, earlierAttempts(slices.Concat(live, deleted))...)
+		}
+	}
+	return append(sources, earlier...), nil
+}
+
+// earlierAttempts returns the attempts that the statuses of pods no longer show, the last of each container first.
+func earlierAttempts(pods []*corev1.Pod) (sources []logSource) {
+	for _, p := range pods {
+		for _, s := range slices.Concat(p.Status.InitContainerStatuses, p.Status.ContainerStatuses) {
+			shown := podlogs.AttemptOf(podlogs.ActualStatus(s), true)
+			for n := shown - 1; n >= max(0, shown-maxMergedContainers); n-- {
+				a := Attempt{Pod: p.Name, Container: s.Name, State: Failed}
+				sources = append(sources, logSource{Attempt: a, earlier: podlogs.AtAttempt(p, s.Name, n)})
 			}
 		}
 	}
-	return sources, nil
+	return sources
 }
 
 // parseLog splits a log with timestamps. A line without one gets that of its predecessor, so that it keeps its place.

@@ -3,21 +3,16 @@
 package query
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/drover-dev/drover/internal/core/diagnosis"
 	"github.com/drover-dev/drover/internal/core/podstate"
-	"github.com/drover-dev/drover/internal/podlogs"
 	"github.com/drover-dev/drover/internal/query/workload"
 )
 
@@ -57,46 +52,6 @@ func (s *Source) DeletedPods(ctx context.Context, w *Workload, live []*corev1.Po
 		exists[p.UID] = true
 	}
 	return slices.DeleteFunc(pods, func(p *corev1.Pod) bool { return exists[p.UID] }), nil
-}
-
-// LogsWith writes the log of one container of a run, from the node or else from the archive. The archive honors the options
-// Container, Previous, TailLines and Timestamps.
-func (s *Source) LogsWith(ctx context.Context, ref Ref, pod string, options corev1.PodLogOptions, out io.Writer) error {
-	w, err := s.Find(ctx, ref)
-	if err != nil {
-		return err
-	}
-	if err := s.liveLogs(ctx, w, pod, &options, out); !apierrors.IsNotFound(err) {
-		return err
-	}
-	deleted, err := s.DeletedPods(ctx, w, nil, maxAttempts)
-	for _, p := range deleted {
-		if p.Name == pod || deletedPodName(p) == pod {
-			archived := podlogs.Options{Tail: options.TailLines, Timestamps: options.Timestamps}
-			return s.Archive.Log(ctx, p, options.Container, options.Previous, archived, out)
-		}
-	}
-	return cmp.Or(err, notFound("pods", pod))
-}
-
-// deletedPodName tells a deleted pod from its successors: the pods of a Volcano Job reuse their names.
-func deletedPodName(p *corev1.Pod) string { return fmt.Sprintf("%s (%.8s)", p.Name, p.UID) }
-
-func (s *Source) liveLogs(ctx context.Context, w *Workload, name string, options *corev1.PodLogOptions, out io.Writer) error {
-	pods := s.Client.CoreV1().Pods(w.Namespace)
-	pod, err := pods.Get(ctx, name, metav1.GetOptions{})
-	if err != nil {
-		return err
-	}
-	if !workload.Owns(w.Object, pod) {
-		return notFound("pods", name)
-	}
-	stream, err := pods.GetLogs(name, options).Stream(ctx)
-	if err != nil {
-		return err
-	}
-	_, err = io.Copy(out, stream)
-	return errors.Join(err, stream.Close())
 }
 
 // OutputWarnings reports that the standalone node has discarded file writes or log lines of pods, which may well have succeeded.

@@ -4,12 +4,14 @@ package server
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"slices"
 	"time"
 
 	authorizationv1 "k8s.io/api/authorization/v1"
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
 
@@ -42,7 +44,8 @@ func (g guardedArchive) Runs(ctx context.Context, f archive.Filter) ([]archive.R
 	if err != nil {
 		return nil, err
 	}
-	return r.Runs(ctx, f)
+	runs, err := r.Runs(ctx, f)
+	return runs, hide(ctx, err)
 }
 
 func (g guardedArchive) Groups(ctx context.Context, f archive.Filter) (_ []archive.Group, total int, err error) {
@@ -50,7 +53,8 @@ func (g guardedArchive) Groups(ctx context.Context, f archive.Filter) (_ []archi
 	if err != nil {
 		return nil, 0, err
 	}
-	return r.Groups(ctx, f)
+	groups, total, err := r.Groups(ctx, f)
+	return groups, total, hide(ctx, err)
 }
 
 func (g guardedArchive) Count(ctx context.Context, f archive.Filter) (map[archive.Outcome]int, error) {
@@ -58,7 +62,8 @@ func (g guardedArchive) Count(ctx context.Context, f archive.Filter) (map[archiv
 	if err != nil {
 		return nil, err
 	}
-	return r.Count(ctx, f)
+	counts, err := r.Count(ctx, f)
+	return counts, hide(ctx, err)
 }
 
 func (g guardedArchive) Total(ctx context.Context, f archive.Filter) (n int, exact bool, err error) {
@@ -66,7 +71,8 @@ func (g guardedArchive) Total(ctx context.Context, f archive.Filter) (n int, exa
 	if err != nil {
 		return 0, false, err
 	}
-	return r.Total(ctx, f)
+	n, exact, err = r.Total(ctx, f)
+	return n, exact, hide(ctx, err)
 }
 
 func (g guardedArchive) Timeline(ctx context.Context, f archive.Filter, interval time.Duration) ([]archive.Group, error) {
@@ -74,7 +80,8 @@ func (g guardedArchive) Timeline(ctx context.Context, f archive.Filter, interval
 	if err != nil {
 		return nil, err
 	}
-	return r.Timeline(ctx, f, interval)
+	groups, err := r.Timeline(ctx, f, interval)
+	return groups, hide(ctx, err)
 }
 
 func (g guardedArchive) Gaps(ctx context.Context, f archive.Filter) ([]archive.Gap, error) {
@@ -82,7 +89,8 @@ func (g guardedArchive) Gaps(ctx context.Context, f archive.Filter) ([]archive.G
 	if err != nil {
 		return nil, err
 	}
-	return r.Gaps(ctx, f)
+	gaps, err := r.Gaps(ctx, f)
+	return gaps, hide(ctx, err)
 }
 
 func (g guardedArchive) Object(ctx context.Context, run types.UID) (runtime.Object, error) {
@@ -90,7 +98,8 @@ func (g guardedArchive) Object(ctx context.Context, run types.UID) (runtime.Obje
 	if err != nil {
 		return nil, err
 	}
-	return r.Object(ctx, run)
+	object, err := r.Object(ctx, run)
+	return object, hide(ctx, err)
 }
 
 func (g guardedArchive) Pods(ctx context.Context, run types.UID, limit int) ([]*corev1.Pod, error) {
@@ -99,6 +108,7 @@ func (g guardedArchive) Pods(ctx context.Context, run types.UID, limit int) ([]*
 		return nil, err
 	}
 	pods, err := r.Pods(ctx, run, limit)
+	err = hide(ctx, err)
 	for i := 0; i < len(pods) && err == nil; i++ { // a pod of another namespace can name the run as its owner
 		err = require(ctx, list(corev1.GroupName, "pods", pods[i].Namespace))
 	}
@@ -106,6 +116,21 @@ func (g guardedArchive) Pods(ctx context.Context, run types.UID, limit int) ([]*
 		return nil, err
 	}
 	return pods, nil
+}
+
+func (g guardedArchive) Warnings(ctx context.Context, run types.UID) ([]corev1.Event, error) {
+	r, err := g.view(ctx, "")
+	if err != nil {
+		return nil, err
+	}
+	events, err := r.Warnings(ctx, run)
+	if err != nil || len(events) == 0 {
+		return nil, hide(ctx, err)
+	}
+	if err := require(ctx, list(corev1.GroupName, "events", events[0].Namespace)); err != nil {
+		return nil, err
+	}
+	return events, nil
 }
 
 // Log takes a pod that the client may have made up. The view ties its UID to the namespace that was checked. Nothing ties it to its name,
@@ -122,10 +147,13 @@ func (g guardedArchive) Log(ctx context.Context, pod *corev1.Pod, container stri
 	if err != nil {
 		return err
 	}
-	return r.Log(ctx, pod, container, previous, o, out)
+	if _, found := podlogs.StatusOf(pod, container); !found {
+		return apierrors.NewBadRequest(fmt.Sprintf("pod %q did not run a container %q", pod.Name, container))
+	}
+	return hide(ctx, r.Log(ctx, pod, container, previous, o, out))
 }
 
-func (g guardedArchive) Check(ctx context.Context) error { return g.all.Check(ctx) }
+func (g guardedArchive) Check(ctx context.Context) error { return hide(ctx, g.all.Check(ctx)) }
 
 func (g guardedArchive) Close() error { return nil }
 

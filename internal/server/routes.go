@@ -83,7 +83,7 @@ func (s *Server) serveHealth(w http.ResponseWriter, r *http.Request) {
 // routes returns everything but the health routes. Only the static files and the sign-in are open to anonymous users.
 func (s *Server) routes(index *query.Index) (http.Handler, error) {
 	cfg := web.Config{
-		Source: index, Cluster: s.ClusterName, Ping: s.ping, Warnings: func(context.Context) []string { return s.Problems() },
+		Source: index, Cluster: s.ClusterName, Ping: s.ping, Warnings: s.warnings,
 	}
 	if s.NewActor != nil {
 		cfg.Act, cfg.Backfill = s.act, s.backfill

@@ -38,6 +38,8 @@ func TestSharedDashboard(t *testing.T) {
 
 	t.Run("every route checks its user", func(t *testing.T) { f.testRoutes(t, run) })
 	t.Run("the commands show deleted runs", func(t *testing.T) { f.testCommands(t, run) })
+	t.Run("the documented permissions suffice for a deleted run", func(t *testing.T) { f.testDocumentedPermissions(t, run) })
+	t.Run("200 groups sign in behind nginx", f.testManyGroups)
 	t.Run("actions run as the user", f.testActions)
 	t.Run("a recreated namespace has no history", func(t *testing.T) { f.testRecreatedNamespace(t, run) })
 	stop()
@@ -91,6 +93,8 @@ func (f *fixture) recordAndDelete(t *testing.T) deletedRun {
 	must(t, err)
 	run.pod, run.name = &pods.Items[0], pods.Items[0].OwnerReferences[0].Name
 	eventually(t, `^200 {"log"`, func() string { return f.call(t, "POST "+history.Path+"log", run, viewer) })
+	eventually(t, `BackoffLimitExceeded`, func() string { return f.call(t, "POST "+history.Path+"warnings", run, viewer) })
+	f.testDocumentedPermissions(t, run)
 	f.admin(t, "kubectl", "delete", "-n", "team-a", "job/"+run.name, "--cascade=foreground")
 	eventually(t, `"Deleted":true`, runs)
 	eventually(t, `"total":2\b`, func() string { return f.call(t, "GET /api/runs", run, viewer) }) // the index has seen the deletion
@@ -145,6 +149,7 @@ func (f *fixture) testRoutes(t *testing.T, run deletedRun) {
 		"POST " + history.Path + "gaps":     {empty, empty, empty},
 		"POST " + history.Path + "object":   {shows, shows, `^404`},
 		"POST " + history.Path + "pods":     {shows, denied, empty},
+		"POST " + history.Path + "warnings": {`^200 .*BackoffLimitExceeded`, denied, empty},
 		"POST " + history.Path + "log":      {logs, denied, denied},
 		"GET /metrics":                      {denied, denied, denied},
 	}

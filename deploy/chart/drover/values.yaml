@@ -209,6 +209,8 @@ server:
     enabled: true
     # Sends kubectl drover to this URL instead of through the API server's proxy.
     url: ""
+    # Who may find and reach the server. On GKE, system:authenticated is anyone with a Google account.
+    subjects: [{apiGroup: rbac.authorization.k8s.io, kind: Group, name: "system:authenticated"}]
   oidc:
     # Enables sign-in with this OpenID Connect provider.
     issuerURL: ""

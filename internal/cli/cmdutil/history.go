@@ -34,7 +34,16 @@ func (f *Factory) AddHistoryFlag(flags *pflag.FlagSet) {
 // openHistory returns the client of a working drover-server, or nil. A server that the user named must work. One that was discovered
 // is optional, so its failure is a warning.
 func (f *Factory) openHistory(cluster *Cluster) (*history.Client, error) {
-	address, token := cmp.Or(f.historyURL, os.Getenv(historyURLEnv)), strings.TrimSpace(os.Getenv(historyTokenEnv))
+	token := strings.TrimSpace(os.Getenv(historyTokenEnv))
+	server, err := f.findHistory(cluster, token)
+	if as := cluster.Config.Impersonate.UserName; server != nil && as != "" {
+		f.Printf("Warning: %s does not impersonate %q: deleted runs and logs are read with the permissions of your own token\n", server.Name, as)
+	}
+	return server, err
+}
+
+func (f *Factory) findHistory(cluster *Cluster, token string) (*history.Client, error) {
+	address := cmp.Or(f.historyURL, os.Getenv(historyURLEnv))
 	if address == noHistory || address == "" && cluster.DataDir != "" {
 		return nil, nil
 	}

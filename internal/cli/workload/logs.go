@@ -4,22 +4,19 @@ package workload
 
 import (
 	"context"
-	"io"
 	"math"
 	"time"
 
 	"github.com/spf13/cobra"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/client-go/kubernetes"
 
 	"github.com/drover-dev/drover/internal/cli/cmdutil"
 	"github.com/drover-dev/drover/internal/core/indexset"
+	"github.com/drover-dev/drover/internal/podlogs"
+	"github.com/drover-dev/drover/internal/query"
 	"github.com/drover-dev/drover/internal/query/workload"
 )
-
-// logOpener opens one container's log.
-type logOpener func(ctx context.Context, namespace, pod string, opts *corev1.PodLogOptions) (io.ReadCloser, error)
 
 type logsOptions struct {
 	Factory    *cmdutil.Factory
@@ -36,7 +33,7 @@ type logsOptions struct {
 	Timestamps bool
 	Prefix     *bool // nil: only if there may be several logs
 
-	Open logOpener            // nil: the API server
+	Open podlogs.Opener       // nil: the API server
 	Seen func(runtime.Object) // called with each state of a followed workload; may be nil
 }
 
@@ -153,13 +150,13 @@ func (o *logsOptions) run(ctx context.Context) error {
 	return nil
 }
 
-func (o *logsOptions) opener(client kubernetes.Interface) logOpener {
+// copies returns the places that can have the logs of a pod that exists.
+func (o *logsOptions) copies(src *query.Source) podlogs.Copies {
+	copies := src.LogCopies()
 	if o.Open != nil {
-		return o.Open
+		copies.Node = o.Open
 	}
-	return func(ctx context.Context, namespace, pod string, opts *corev1.PodLogOptions) (io.ReadCloser, error) {
-		return client.CoreV1().Pods(namespace).GetLogs(pod, opts).Stream(ctx)
-	}
+	return copies
 }
 
 func (o *logsOptions) podLogOptions(s logSource) *corev1.PodLogOptions {

@@ -3,11 +3,12 @@
 package workload
 
 import (
+	"bufio"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"slices"
-	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -52,27 +53,37 @@ func replaced(gone *corev1.Pod, live []*corev1.Pod) bool {
 	})
 }
 
-// logStore is the part of the run archive that has logs.
-type logStore interface {
-	Log(ctx context.Context, pod *corev1.Pod, container string, previous bool, options podlogs.Options, out io.Writer) error
-}
-
-// openArchived opens the log of a deleted pod.
-func (o *logsOptions) openArchived(ctx context.Context, store logStore, s logSource) io.ReadCloser {
-	options := podlogs.Options{Timestamps: o.Timestamps}
-	if o.Tail >= 0 {
-		options.Tail = &o.Tail
+// openCopies opens the best copy of a log. The caller must close it.
+func openCopies(ctx context.Context, copies podlogs.Copies, s logSource, options corev1.PodLogOptions) io.ReadCloser {
+	if s.gone || s.earlier {
+		copies.Node = nil
 	}
-	if o.Since > 0 {
-		options.Since = time.Now().Add(-o.Since)
-	}
-	return openStore(ctx, store, s, options)
-}
-
-func openStore(ctx context.Context, store logStore, s logSource, options podlogs.Options) io.ReadCloser {
 	read, write := io.Pipe()
-	go func() { write.CloseWithError(store.Log(ctx, s.pod, s.container, s.previous, options, write)) }()
-	return read
+	go func() {
+		buffered := bufio.NewWriterSize(write, 32<<10)
+		err := copies.Read(ctx, s.pod, options, buffered)
+		write.CloseWithError(cmp.Or(buffered.Flush(), err))
+	}()
+	stop := context.AfterFunc(ctx, func() { read.CloseWithError(ctx.Err()) }) // a log that was opened ahead may never be read
+	return logReader{read, stop}
+}
+
+type logReader struct {
+	*io.PipeReader
+	stop func() bool
+}
+
+func (r logReader) Close() error {
+	r.stop()
+	return r.PipeReader.Close()
+}
+
+// earlierSources returns the attempts of a container before the one that s selects as the previous. Only an archive can have their logs.
+func earlierSources(s logSource) (sources []logSource) {
+	for n := range podlogs.AttemptOf(*containerStatus(s.pod, s.container), true) {
+		sources = append(sources, logSource{pod: podlogs.AtAttempt(s.pod, s.container, n), container: s.container, earlier: true, alone: s.alone})
+	}
+	return sources
 }
 
 // reportExit reports how a container of a deleted pod failed, which the API server can no longer show.

@@ -17,6 +17,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/drover-dev/drover/internal/cli/cmdutil"
+	"github.com/drover-dev/drover/internal/podlogs"
 	"github.com/drover-dev/drover/internal/query"
 	"github.com/drover-dev/drover/internal/query/workload"
 )
@@ -49,7 +50,7 @@ func followJob(ctx context.Context, o *logsOptions, src *query.Source, namespace
 		src:         src,
 		namespace:   namespace,
 		selector:    o.Ref.Kind.PodSelector(object),
-		open:        o.opener(src.Client),
+		open:        o.copies(src).Node,
 		out:         &out,
 		progress:    newProgressReporter(o.Factory, []workload.Ref{o.Ref}),
 		onRetry:     retryPrinter(o.Factory),
@@ -74,7 +75,7 @@ type follower struct {
 	src       *query.Source
 	namespace string
 	selector  string
-	open      logOpener
+	open      podlogs.Opener
 	out       *logOutput
 	progress  *progressReporter // reports until the first log line
 	onRetry   func(error)

@@ -14,10 +14,10 @@ import (
 
 	"github.com/dustin/go-humanize/english"
 	corev1 "k8s.io/api/core/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/utils/ptr"
 
+	"github.com/drover-dev/drover/internal/archive"
 	"github.com/drover-dev/drover/internal/cli/cmdutil"
 	"github.com/drover-dev/drover/internal/core/diagnosis"
 	"github.com/drover-dev/drover/internal/core/job"
@@ -76,7 +76,12 @@ func (sel *selection) add(ctx context.Context, o *logsOptions, src *query.Source
 	slices.SortFunc(pods, comparePods)
 	sel.pods = append(sel.pods, pods...)
 	for _, pod := range pods {
-		sel.sources = append(sel.sources, o.sources(pod, gone[pod])...)
+		for _, s := range o.sources(pod, gone[pod]) {
+			if s.previous && src.ArchivesAllAttempts() {
+				sel.sources = append(sel.sources, earlierSources(s)...)
+			}
+			sel.sources = append(sel.sources, s)
+		}
 	}
 	return nil
 }
@@ -84,33 +89,28 @@ func (sel *selection) add(ctx context.Context, o *logsOptions, src *query.Source
 // print prints the logs one after the other. Several are opened ahead, so that their requests overlap.
 func (sel *selection) print(ctx context.Context, o *logsOptions, src *query.Source, out *logOutput) error {
 	sources := sel.sources
-	type opened struct {
-		log io.ReadCloser
-		err error
-	}
-	open := o.opener(src.Client)
+	copies := o.copies(src)
 	var failures []error
-	err := prefetch(ctx, len(sources), func(ctx context.Context, i int) opened {
-		if sources[i].gone {
-			return opened{o.openArchived(ctx, src.Archive, sources[i]), nil}
-		}
-		log, err := open(ctx, sources[i].pod.Namespace, sources[i].pod.Name, o.podLogOptions(sources[i]))
-		if apierrors.IsNotFound(err) && src.Archive != nil { // deleted since it was listed
-			return opened{o.openArchived(ctx, src.Archive, sources[i]), nil}
-		}
-		return opened{log, err}
-	}, func(i int, from opened) error {
-		s, err := sources[i], from.err
+	var missing int32 // earlier attempts of the current container that the archive lacks
+	err := prefetch(ctx, len(sources), func(ctx context.Context, i int) io.ReadCloser {
+		return openCopies(ctx, copies, sources[i], *o.podLogOptions(sources[i]))
+	}, func(i int, log io.ReadCloser) error {
+		s := sources[i]
 		if s.previous {
-			o.reportRotated(s.pod, s.container, containerStatus(s.pod, s.container).RestartCount-1)
+			if !src.ArchivesAllAttempts() {
+				missing = containerStatus(s.pod, s.container).RestartCount - 1
+			}
+			o.reportRotated(s.pod, s.container, missing)
+			missing = 0
 		}
-		if err == nil {
-			err = out.copy(s, from.log)
-			_ = from.log.Close()
-		}
-		if s.gone {
+		err := out.copy(s, log)
+		_ = log.Close()
+		switch {
+		case s.earlier && errors.Is(err, archive.ErrLogUnavailable):
+			missing, err = missing+1, nil
+		case s.gone:
 			o.reportExit(s)
-		} else {
+		default:
 			o.reportStartError(s.pod, s.container)
 		}
 		if errors.Is(err, errOutput) {

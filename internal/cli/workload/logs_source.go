@@ -12,6 +12,7 @@ import (
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/core/diagnosis"
 	"github.com/drover-dev/drover/internal/core/podstate"
+	"github.com/drover-dev/drover/internal/podlogs"
 	"github.com/drover-dev/drover/internal/query/workload"
 )
 
@@ -21,6 +22,7 @@ type logSource struct {
 	container string
 	previous  bool
 	gone      bool // the pod was deleted, and its log is archived
+	earlier   bool // an attempt before the previous one, which pod shows as the last
 	alone     bool // the pod has no other container whose log is shown
 }
 
@@ -133,7 +135,7 @@ func (o *logsOptions) sources(pod *corev1.Pod, gone bool) []logSource {
 func containerStatus(pod *corev1.Pod, name string) *corev1.ContainerStatus {
 	statuses := podstate.FailureStatuses(pod)
 	if i := slices.IndexFunc(statuses, func(s corev1.ContainerStatus) bool { return s.Name == name }); i >= 0 {
-		return &statuses[i]
+		return new(podlogs.ActualStatus(statuses[i]))
 	}
 	return nil
 }

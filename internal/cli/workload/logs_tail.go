@@ -64,8 +64,9 @@ type tail struct {
 
 	// The timestamp of the last printed line, and how many lines had it. A broken stream resumes there. Timestamps grow across restarts,
 	// so this also prevents printing an attempt twice when a restart races with the request.
-	lastAt time.Time
-	sameAt int
+	lastAt    time.Time
+	sameAt    int
+	isResumed bool // the current attempt is requested from lastAt
 }
 
 // run prints one attempt after another until no more can start. It returns nil when ctx is canceled.
@@ -116,7 +117,12 @@ func (t *tail) show(ctx context.Context, run int32, previous bool) error {
 	}
 	defer func() { <-t.slots }()
 	opts := t.podLogOptions(logSource{container: t.container, previous: previous})
-	opts.Timestamps, opts.Follow = true, !previous
+	opts.Timestamps, opts.Follow, t.isResumed = true, !previous, false
+	if at, _ := t.live.container(t.container); (previous || at.ended && !at.lost) && t.src.ArchivesAllAttempts() {
+		if err := t.showRest(ctx, run, *opts, false); err == nil || errors.Is(err, errOutput) {
+			return err
+		}
+	}
 	for tries := 0; ; {
 		shown, err := t.read(ctx, opts)
 		if ctx.Err() != nil {
@@ -132,16 +138,18 @@ func (t *tail) show(ctx context.Context, run int32, previous bool) error {
 		case err == nil && ended, errors.Is(err, errLost):
 			return nil
 		case apierrors.IsNotFound(err):
-			return t.showArchived(ctx, run) // the pod was deleted
+			return t.showRest(ctx, run, *opts, true) // the pod was deleted
 		case err != nil && ended:
-			if tries++; tries == maxOpenFailures {
+			if tries++; tries == maxOpenFailures && t.src.Archive != nil {
+				return t.showRest(ctx, run, *opts, false)
+			} else if tries == maxOpenFailures {
 				return err
 			}
 		}
 		// Resume at the last printed line. sinceTime has a precision of seconds, so copy skips the lines that repeat.
 		if !t.lastAt.IsZero() {
 			opts.TailLines, opts.SinceSeconds = nil, nil
-			opts.SinceTime = &metav1.Time{Time: t.lastAt}
+			opts.SinceTime, t.isResumed = &metav1.Time{Time: t.lastAt}, true
 		}
 		if err != nil {
 			t.sleep(ctx, reopenDelay)
@@ -243,18 +251,19 @@ func (t *tail) read(ctx context.Context, opts *corev1.PodLogOptions) (shown bool
 	return t.copy(log)
 }
 
-// showArchived prints the archived log of a run whose pod was deleted, if there is one.
-func (t *tail) showArchived(ctx context.Context, run int32) error {
+// showRest prints what has not been printed of an attempt that has exited, from the best copy.
+func (t *tail) showRest(ctx context.Context, run int32, opts corev1.PodLogOptions, gone bool) error {
 	pod := t.live.state()
 	status := containerStatus(pod, t.container)
-	if t.src.Archive == nil || status == nil {
+	if status == nil || gone && t.src.Archive == nil {
 		return nil
 	}
-	s := logSource{pod: pod, container: t.container, previous: run < status.RestartCount}
-	if _, err := t.copy(openStore(ctx, t.src.Archive, s, podlogs.Options{Timestamps: true})); !errors.Is(err, archive.ErrLogUnavailable) {
-		return err
+	opts.Follow, opts.Previous = false, run < status.RestartCount
+	_, err := t.copy(openCopies(ctx, t.copies(t.src), logSource{pod: pod, container: t.container, gone: gone}, opts))
+	if errors.Is(err, archive.ErrLogUnavailable) || apierrors.IsNotFound(err) {
+		return nil
 	}
-	return nil
+	return err
 }
 
 // copy prints the new lines of a log with timestamps, and reports whether there were any.
@@ -263,11 +272,16 @@ func (t *tail) copy(log io.ReadCloser) (shown bool, err error) {
 	head := t.out.head(t.logSource)
 	skip := t.sameAt
 	begins := true // false within a line that was split
-	skipping := false
+	skipping, resumes := false, t.isResumed
 	err = lines(log, func(line []byte, more bool) error {
 		if begins {
-			at, rest, stamped := splitTime(line)
+			if err := podlogs.NodeError(line); err != nil {
+				return err
+			}
+			at, rest, stamped := podlogs.CutTimestamp(line)
 			skipping = stamped && !t.lastAt.IsZero() && (at.Before(t.lastAt) || at.Equal(t.lastAt) && skip > 0)
+			// A resumed log can begin with the end of a line that has been printed, which has no timestamp.
+			skipping, resumes = skipping || resumes && !stamped && !bytes.HasPrefix(line, []byte(podlogs.NoticePrefix)), false
 			if stamped && at.Equal(t.lastAt) {
 				skip--
 			}
@@ -289,14 +303,4 @@ func (t *tail) copy(log io.ReadCloser) (shown bool, err error) {
 		return t.out.line(head, line, more)
 	})
 	return shown, err
-}
-
-// splitTime splits a line of a log with timestamps into the time and the rest.
-func splitTime(line []byte) (at time.Time, rest []byte, ok bool) {
-	stamp, rest, found := bytes.Cut(line, []byte{' '})
-	if !found {
-		return time.Time{}, line, false
-	}
-	at, err := time.Parse(time.RFC3339Nano, string(stamp))
-	return at, rest, err == nil
 }

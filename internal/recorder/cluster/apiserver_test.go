@@ -4,16 +4,12 @@ package cluster
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
-	"errors"
-	"fmt"
 	"io"
 	"net/http"
 	"strconv"
 	"strings"
 	"sync"
-	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -30,11 +26,7 @@ type apiServer struct {
 	changed   *sync.Cond
 	events    []storedEvent // resource version n is events[n-1]
 	compacted int
-	output    map[logKey][]string // with timestamps
-	logError  error               // of requests for logs
-	cuts      int                 // increased to break the open log streams
-	following int
-	requests  map[string]int // for logs, by pod
+	kubelet
 }
 
 type storedEvent struct {
@@ -48,7 +40,7 @@ type logKey struct {
 }
 
 func newAPIServer() *apiServer {
-	s := &apiServer{output: map[logKey][]string{}, requests: map[string]int{}}
+	s := &apiServer{kubelet: kubelet{logs: map[logKey]*containerLog{}, requests: map[string]int{}}}
 	s.changed = sync.NewCond(&s.mu)
 	return s
 }
@@ -170,33 +162,4 @@ func (s *apiServer) stream(r *http.Request, more func() ([]byte, error), closed 
 		}
 	})
 	return respond(in)
-}
-
-func (s *apiServer) serveLog(r *http.Request, pod *corev1.Pod) *http.Response {
-	s.requests[pod.Name]++
-	if s.logError != nil {
-		return respond(s.logError)
-	}
-	query, key := r.URL.Query(), logKey{pod.UID, pod.Status.ContainerStatuses[0].RestartCount}
-	if query.Has("previous") {
-		key.attempt--
-	}
-	since, _ := time.Parse(time.RFC3339, cmp.Or(query.Get("sinceTime"), "1970-01-01T00:00:00Z"))
-	sent, cuts := 0, s.cuts
-	s.following++
-	return s.stream(r, func() (data []byte, _ error) {
-		if s.cuts != cuts {
-			return nil, errors.New("connection reset")
-		}
-		for ; sent < len(s.output[key]); sent++ {
-			line := s.output[key][sent]
-			if at, _ := time.Parse(time.RFC3339Nano, strings.Fields(line)[0]); !at.Before(since) {
-				data = fmt.Appendln(data, line)
-			}
-		}
-		if now, ok := s.current("pods")[pod.Name].(*corev1.Pod); !ok || !query.Has("follow") || hasExited(now, attempt{"c", key.attempt}) {
-			return data, io.EOF
-		}
-		return data, nil
-	}, func() { s.following-- })
 }

@@ -5,30 +5,35 @@ package cluster
 import (
 	"context"
 	"errors"
-	"fmt"
 	"sync"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/drover-dev/drover/internal/archive"
+	"github.com/drover-dev/drover/internal/podlogs"
 	"github.com/drover-dev/drover/internal/recorder"
 )
 
 const (
 	// maxFetchFailures is how often the log of an exited container is requested, over about two minutes, before it counts as lost.
 	maxFetchFailures = 10
-	firstLogRetry    = 250 * time.Millisecond
-	maxLogRetry      = 30 * time.Second
-	fetchTimeout     = time.Minute
-	// drainTimeout is how long a stream may continue after its container has exited or its pod is gone.
-	drainTimeout = 30 * time.Second
+	// maxRemovedFailures applies instead once the kubelet reports that it has removed the container.
+	maxRemovedFailures = 3
+	firstLogRetry      = 250 * time.Millisecond
+	maxLogRetry        = 30 * time.Second
 	// ownerTimeout is how long a log waits for the Job that says whether it may be stored.
 	ownerTimeout = 30 * time.Second
 	// handoverTimeout is how long a shutdown waits for room in the queue.
 	handoverTimeout = 2 * time.Second
+	restoreTimeout  = 5 * time.Second
+
+	// exitWindow is how far apart the end of a stream and another sign of the container's exit may be. The kubelet checks once a second.
+	exitWindow = 3 * time.Second
+	// maxUnverifiedBytes is the size of a log from which the end of its stream proves nothing. If the stream lags behind a rotation when
+	// the container exits, the kubelet ends it without the new file.
+	maxUnverifiedBytes = 1 << 20
 )
 
 var (
@@ -39,129 +44,140 @@ var (
 
 // capture reads the log of one attempt of a container.
 //
-// While the container runs, it follows the log and reconnects if necessary. A stream can end early without an error, so after the exit it
-// requests the rest once more. If the pod is gone by then, a stream that ended cleanly counts as complete.
+// It follows the log while the container runs. The end of a stream proves nothing, because the API server also ends it normally when its
+// connection to the kubelet breaks. So after the exit, it compares its last line with the node's. If the container is gone by then, the
+// log is complete only if the stream has ended together with the container.
 type capture struct {
 	*capturer
 	tracked *trackedPod
 	attempt
-	listed  bool          // an earlier recorder may have stored the log
-	started bool          // guarded by capturer.mu
+	resumes bool          // the archive may have all or a part of the log
 	tried   chan struct{} // closed after the first request
 
-	text *logText
+	// capturer.mu guards these.
+	started  bool
+	life     lifetime
+	exitSeen time.Time
+
+	text      *logText
+	onRequest func()
+	requested bool      // the node has responded with this log
+	endedAt   time.Time // when the last response ended normally; zero if it did not
+	sawExit   bool      // that response ended because the container had exited
+	doubtedAt time.Time // when a response first did not continue the log
 }
 
-// podState is a trackedPod at one moment.
+// podState is a trackedPod and an attempt in it at one moment.
 type podState struct {
-	pod             *corev1.Pod
-	exited, deleted bool
-	changed         <-chan struct{}
+	pod                     *corev1.Pod
+	life                    lifetime
+	exitSeen                time.Time
+	exited, deleted, urgent bool
+	changed                 <-chan struct{}
 }
 
 func (c *capture) state() podState {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	t := c.tracked
-	return podState{pod: t.pod, exited: hasExited(t.pod, c.attempt), deleted: t.deleted, changed: t.changed}
+	return podState{
+		pod: t.pod, life: c.life, exitSeen: c.exitSeen, exited: !c.exitSeen.IsZero(), deleted: t.deleted, urgent: t.urgent, changed: t.changed,
+	}
 }
 
 func (c *capture) run(ctx context.Context) {
-	tried := sync.OnceFunc(func() { close(c.tried) })
-	defer tried()
-	if c.listed {
-		if stored, _ := c.sink.Reader.HasLog(ctx, c.state().pod.UID, c.container, c.number); stored { // on errors, it is read again
+	c.onRequest = sync.OnceFunc(func() { close(c.tried) })
+	defer c.onRequest()
+	log := archive.Log{Container: c.container, Attempt: c.number}
+	c.text = newLogText(int(c.cfg.MaxLogBytes))
+	if c.resumes {
+		var isFinal bool
+		if isFinal, log.Extends = c.restore(ctx); isFinal {
 			c.finish(c, false)
 			return
 		}
 	}
-	c.text = newLogText(int(c.cfg.MaxLogBytes))
-	err := c.readAll(ctx, tried)
-	log := archive.Log{Container: c.container, Attempt: c.number, Data: c.text.buffer.Data()}
+	err := c.readAll(ctx)
+	if err == nil && c.text.isEmpty() && c.text.late && !c.text.hasGaps {
+		c.text.notice(c.state().life.started, noticeStart)
+	}
+	c.text.flush()
+	switch log.Data = c.text.buffer.Data(); {
+	case err != nil && len(log.Data) == 0:
+		log.State, log.Note = archive.LogLost, err.Error()
+	case err != nil:
+		log.State, log.Note = archive.LogPartial, err.Error()
+	case c.text.hasGaps:
+		log.State = archive.LogPartial
+	}
 	c.text = nil
-	if err != nil {
-		if log.State, log.Note = archive.LogLost, err.Error(); len(log.Data) > 0 {
-			log.State = archive.LogPartial
-		}
+	c.store(ctx, log)
+	c.finish(c, err != nil && !errors.Is(err, errRestarted))
+}
+
+// restore continues from the part of the log that is stored, because the node may have rotated it away since. On errors, the log is read
+// again from its start.
+func (c *capture) restore(ctx context.Context) (isFinal, restored bool) {
+	ctx, cancel := context.WithTimeout(ctx, restoreTimeout)
+	defer cancel()
+	uid := c.state().pod.UID
+	if isFinal, err := c.sink.Reader.HasLog(ctx, uid, c.container, c.number); isFinal || err != nil {
+		return isFinal, false
 	}
+	records, _ := c.sink.Reader.LogRecords(ctx, uid, c.container, c.number)
+	for _, record := range records {
+		c.text.restore(record)
+	}
+	return false, len(records) > 0
+}
+
+func (c *capture) store(ctx context.Context, log archive.Log) {
 	policy := c.awaitPolicy(ctx)
-	if ctx.Err() != nil {
-		// The next recorder reads the log again, but the pod may be gone by then.
-		if !policy.known || log.State == archive.LogLost {
-			return
-		}
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), handoverTimeout)
-		defer cancel()
+	// At a shutdown, the next recorder reads the log again, but the pod may be gone by then.
+	if ctx.Err() != nil && (!policy.known || log.State == archive.LogLost) {
+		return
 	}
+	pod := c.state().pod
 	switch {
 	case !policy.known:
 		log.State, log.Note, log.Data = archive.LogLost, "its Job was not seen, and may have opted out", nil
-	case policy.exclude || !archive.KeepsLogs(c.state().pod):
+	case policy.exclude || !archive.KeepsLogs(pod):
 		log.State, log.Note, log.Data = archive.LogExcluded, noteOptedOut, nil
 	}
-	pod := c.state().pod
 	if recorder.CountLog(log.State); log.State >= archive.LogPartial {
 		c.cfg.Log.Debug("Lost a log", "pod", pod.Namespace+"/"+pod.Name, "container", c.container, "err", log.Note)
 	}
-	_ = c.sink.Send(ctx, len(log.Data), func(tx *archive.Tx) error { return tx.PutCaptured(pod, log) }) // fails only at shutdown
-	c.finish(c, log.State >= archive.LogPartial && !errors.Is(err, errRestarted))
+	pod = c.storable(pod, policy)
+	put := func(tx *archive.Tx) error { return tx.PutCaptured(pod, log) }
+	if ctx.Err() == nil && c.sink.Send(ctx, len(log.Data), put) == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), handoverTimeout)
+	defer cancel()
+	_ = c.sink.Send(ctx, len(log.Data), put) // the marker of the log stays
 }
 
-// readAll returns nil if the text is complete.
-func (c *capture) readAll(ctx context.Context, tried func()) error {
-	var endedCleanly, fetchedEarly bool
+// readAll returns nil if it has read the log to its end.
+func (c *capture) readAll(ctx context.Context) error {
 	var failures int
-	var lastErr error
+	var err error
 	for delay := firstLogRetry; ctx.Err() == nil; {
 		s := c.state()
-		if s.deleted || statusOf(s.pod, c.container).RestartCount > c.number+1 {
-			switch {
-			case endedCleanly && s.exited:
-				return nil
-			case !s.deleted:
-				return errRestarted
-			case lastErr != nil && !apierrors.IsNotFound(lastErr):
-				return lastErr
-			}
-			return errPodDeleted
+		if s.deleted || !isServed(s.pod, c.attempt) {
+			return c.resultWithoutNode(s, err)
 		}
-		pool, follow := c.fetches, !s.exited
-		if follow {
-			pool = c.streams
-		}
-		if !pool.tryAcquire(s.pod.Namespace) {
-			if follow && s.pod.DeletionTimestamp != nil && !fetchedEarly { // save what there is
-				pool, follow = c.fetches, false
-			}
-			var interrupt <-chan struct{} // a fetch keeps its place in the queue
-			if follow {
-				interrupt = s.changed
-			}
-			if !pool.acquire(ctx, s.pod.Namespace, interrupt) {
-				continue
-			}
-			if s = c.state(); s.deleted {
-				pool.release(s.pod.Namespace)
-				continue
-			}
-		}
-		opened, err := c.request(ctx, s, follow)
-		pool.release(s.pod.Namespace)
-		tried()
-		if opened || apierrors.IsForbidden(err) {
-			c.reportPermission(s.pod.Namespace, err)
-		}
-		if opened {
-			endedCleanly = follow && err == nil
-		}
-		fetchedEarly, lastErr = fetchedEarly || !follow, err
 		if s.exited {
-			if failures++; err == nil || failures == maxFetchFailures {
-				if endedCleanly {
-					return nil
-				}
+			err = c.readRest(ctx)
+			if failures++; err == nil || isGone(err) && (c.endedWithContainer(s) || failedToStart(s.pod, c.attempt)) {
+				return nil
+			}
+			if failures == maxFetchFailures || failures >= maxRemovedFailures && isRemoved(err) {
 				return err
+			}
+		} else {
+			began := time.Now()
+			if err = c.follow(ctx); time.Since(began) > exitWindow { // a stream that has worked is no reason to back off
+				delay = firstLogRetry
 			}
 		}
 		select {
@@ -174,98 +190,53 @@ func (c *capture) readAll(ctx context.Context, tried func()) error {
 	return errStopped
 }
 
-// reportPermission reports a missing permission as a problem of the recorder. Other errors concern single nodes or pods.
-func (c *capture) reportPermission(namespace string, err error) {
-	if !apierrors.IsForbidden(err) {
-		err = nil
-	}
-	c.sink.Report("reading logs in namespace "+namespace, err)
-}
-
-// request adds the part of the log that has not been read yet. opened reports that the response was this attempt's log.
-func (c *capture) request(ctx context.Context, s podState, follow bool) (opened bool, err error) {
-	ctx, cancel := context.WithCancel(ctx)
-	var watchdog sync.WaitGroup
-	defer watchdog.Wait()
-	defer cancel()
-	watchdog.Go(func() {
-		defer cancel()
-		timeout := fetchTimeout
-		if follow {
-			timeout = drainTimeout
-			for now := s; !now.exited && !now.deleted && ctx.Err() == nil; now = c.state() {
-				select {
-				case <-ctx.Done():
-				case <-now.changed:
-				}
-			}
-		}
-		recorder.Pause(ctx, timeout)
-	})
-
-	status := statusOf(s.pod, c.container)
-	if status.RestartCount > c.number+1 {
-		return false, errRestarted
-	}
-	options := &corev1.PodLogOptions{
-		Container: c.container, Timestamps: true, Follow: follow, Previous: status.RestartCount > c.number, SinceTime: c.text.resumeAt(),
-	}
-	body, err := c.client.Pods(s.pod.Namespace).GetLogs(s.pod.Name, options).Stream(ctx)
-	if err != nil {
-		return false, err
-	}
-	defer func() { _ = body.Close() }() // it was only read
-	if isAmbiguous(s.pod) {
-		if err := c.confirm(ctx, s.pod); err != nil && !errors.Is(err, errPodDeleted) {
-			return false, err
-		}
-	}
-	lines, err := c.text.read(body, exitTime(status, c.number))
-	if lines == 0 && err == nil && !follow { // a node can answer with nothing while it removes the pod
-		err = c.confirm(ctx, s.pod)
-	}
-	return lines > 0 || err == nil, err
-}
-
-// isAmbiguous reports whether a request by name can return another log: that of a restarted container, or of the pod that replaced a
-// Volcano pod.
-func isAmbiguous(pod *corev1.Pod) bool {
-	for _, containers := range [][]corev1.Container{pod.Spec.InitContainers, pod.Spec.Containers} {
-		for i := range containers {
-			if containers[i].RestartPolicy != nil {
-				return true
-			}
-		}
-	}
-	return pod.Spec.RestartPolicy != corev1.RestartPolicyNever || metav1.GetControllerOfNoCopy(pod).APIVersion != "batch/v1"
-}
-
-// confirm checks that the pod and the container are still the ones that a request was meant for.
-func (c *capture) confirm(ctx context.Context, pod *corev1.Pod) error {
-	now, err := c.client.Pods(pod.Namespace).Get(ctx, pod.Name, metav1.GetOptions{})
+// resultWithoutNode returns the result of readAll once the log cannot be requested any more.
+func (c *capture) resultWithoutNode(s podState, lastErr error) error {
+	c.noteFailure(errPodDeleted)
 	switch {
-	case apierrors.IsNotFound(err):
-		return errPodDeleted
-	case err != nil:
-		return fmt.Errorf("reading the pod: %w", err)
-	case now.UID != pod.UID:
-		return errors.New("the pod was replaced first")
-	case statusOf(now, c.container).RestartCount != statusOf(pod, c.container).RestartCount:
+	case c.endedWithContainer(s):
+		return nil
+	case !s.deleted:
 		return errRestarted
+	case lastErr != nil && !apierrors.IsNotFound(lastErr):
+		return lastErr
 	}
-	return nil
+	return errPodDeleted
 }
 
-// exitTime returns when an attempt exited, or the zero time if that is not known.
-func exitTime(s corev1.ContainerStatus, number int32) time.Time {
-	exit := s.State.Terminated
-	if s.RestartCount > number || s.State.Waiting != nil {
-		exit = s.LastTerminationState.Terminated
+func (c *capture) endedWithContainer(s podState) bool {
+	return s.exited && c.sawExit && c.text.size < maxUnverifiedBytes
+}
+
+// noteEnd records a response that ended normally.
+func (c *capture) noteEnd(began time.Time, followed bool, p progress) {
+	// The kubelet ends a stream at once only for a container that is not running.
+	c.sawExit = !c.endedAt.IsZero() && time.Since(began) <= exitWindow && p.overlaps && !p.isNew
+	c.endedAt = time.Now()
+	// A stream that outlasts its container was dead: the exit would have ended it.
+	if s := c.state(); followed && s.exited && time.Since(s.exitSeen) > exitWindow {
+		c.endedAt, c.sawExit = time.Time{}, false
 	}
-	if exit == nil {
-		return time.Time{}
+}
+
+// noteFailure records a request that failed.
+func (c *capture) noteFailure(err error) {
+	if !isGone(err) { // the last stream may have ended for the same reason
+		c.endedAt, c.sawExit = time.Time{}, false
+	} else if time.Since(c.endedAt) <= exitWindow { // a container is removed only some time after its exit
+		c.sawExit = true
 	}
-	return exit.FinishedAt.Time
+}
+
+// isGone reports whether an error shows that the container is not there, as opposed to a node or an API server that is failing.
+func isGone(err error) bool {
+	return isRemoved(err) || apierrors.IsNotFound(err) ||
+		errors.Is(err, errPodDeleted) || errors.Is(err, errRestarted) || errors.Is(err, errDiscontinuous)
+}
+
+// isRemoved reports whether the kubelet knows the pod, but no longer has the container.
+func isRemoved(err error) bool {
+	return errors.Is(err, podlogs.ErrRemoved) || apierrors.IsBadRequest(err)
 }
 
 func (c *capture) awaitPolicy(ctx context.Context) logPolicy {

@@ -4,7 +4,6 @@ package cluster
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"time"
 
@@ -26,24 +25,19 @@ const noteOptedOut = job.RetainFailedLogsAnnotation + " is false"
 
 // capturer decides when the log of each container is read. It is safe for concurrent use.
 type capturer struct {
-	cfg              Config
-	client           typedcorev1.PodsGetter
-	sink             *recorder.Sink
-	owners           *owners
-	running          *sync.WaitGroup
-	streams, fetches *slots
+	cfg     Config
+	client  typedcorev1.PodsGetter
+	sink    *recorder.Sink
+	owners  *owners
+	running *sync.WaitGroup
+	streams *streams
+	fetches *slots
 
 	mu   sync.Mutex
 	pods map[types.UID]*trackedPod
 	// backlog holds, by namespace, the captures of containers that had exited before a listing. There can be very many, and they are
 	// in no hurry, so each namespace reads one at a time. A namespace has an entry while its worker runs.
 	backlog map[string][]*capture
-}
-
-// attempt is one run of a container.
-type attempt struct {
-	container string
-	number    int32 // the restart count
 }
 
 // trackedPod is a pod with captures. capturer.mu guards its fields.
@@ -53,14 +47,16 @@ type trackedPod struct {
 	policy    logPolicy
 	pod       *corev1.Pod // its latest state; nil while no capture needs it
 	deleted   bool
+	urgent    bool                 // it may be deleted as soon as its containers exit
 	changed   chan struct{}        // closed and replaced at each event
 	captures  map[attempt]*capture // nil for one that is over
+	failed    map[attempt]bool     // an earlier capture has stored only a part
 }
 
 func newCapturer(cfg Config, client typedcorev1.PodsGetter, sink *recorder.Sink, owners *owners, running *sync.WaitGroup) *capturer {
 	return &capturer{
 		cfg: cfg, client: client, sink: sink, owners: owners, running: running,
-		streams: newSlots(cfg.MaxLogStreams), fetches: newSlots(maxLogFetches),
+		streams: newStreams(cfg.MaxLogStreams, cfg.MaxNodeLogStreams), fetches: newSlots(maxLogFetches),
 		pods: map[types.UID]*trackedPod{}, backlog: map[string][]*capture{},
 	}
 }
@@ -91,7 +87,9 @@ func (c *capturer) observe(ctx context.Context, pod *corev1.Pod, e event) (marke
 		if len(attempts) == 0 {
 			return markers
 		}
-		t = &trackedPod{namespace: pod.Namespace, changed: make(chan struct{}), captures: map[attempt]*capture{}}
+		t = &trackedPod{
+			namespace: pod.Namespace, changed: make(chan struct{}), captures: map[attempt]*capture{}, failed: map[attempt]bool{},
+		}
 		c.pods[pod.UID] = t
 	}
 	if order, err := resourceversion.CompareResourceVersion(pod.ResourceVersion, t.version); err == nil && order < 0 && e.deletedAt.IsZero() {
@@ -101,25 +99,41 @@ func (c *capturer) observe(ctx context.Context, pod *corev1.Pod, e event) (marke
 		t.policy = policy
 	}
 	c.notifyLocked(pod.UID, t, !e.deletedAt.IsZero())
-	urgent := policy.follow || pod.DeletionTimestamp != nil || t.deleted
+	t.urgent = policy.urgent || pod.DeletionTimestamp != nil || t.deleted
 	for _, a := range attempts {
-		exited := hasExited(pod, a)
-		if _, known := t.captures[a]; !known && (exited || urgent) {
-			t.captures[a] = &capture{capturer: c, tracked: t, attempt: a, listed: e.listed, tried: make(chan struct{})}
-			if e.listed && exited && !urgent {
-				c.addToBacklogLocked(ctx, t.captures[a])
-			} else {
-				c.startLocked(ctx, t.captures[a])
-			}
+		if _, known := t.captures[a]; known {
+			continue
+		}
+		t.captures[a] = &capture{capturer: c, tracked: t, attempt: a, resumes: e.listed || t.failed[a], tried: make(chan struct{})}
+		if e.listed && hasExited(pod, a) && !t.urgent {
+			c.addToBacklogLocked(ctx, t.captures[a])
+		} else {
+			c.startLocked(ctx, t.captures[a])
 		}
 	}
-	for _, waiting := range t.captures {
-		if waiting != nil && urgent {
-			c.startLocked(ctx, waiting)
+	for a, one := range t.captures {
+		if one == nil {
+			continue
+		}
+		if one.life = one.life.updated(stateOf(pod, a)); one.exitSeen.IsZero() && hasExited(pod, a) {
+			one.exitSeen = time.Now()
+		}
+		if t.urgent {
+			c.startLocked(ctx, one)
 		}
 	}
 	t.dropPodIfIdle()
 	return markers
+}
+
+// storable returns pod without its termination messages, which can quote its logs, unless those may be stored.
+func (c *capturer) storable(pod *corev1.Pod, policy logPolicy) *corev1.Pod {
+	if policy.known && !policy.exclude && !c.cfg.DisableLogs {
+		return pod
+	}
+	pod = pod.DeepCopy()
+	archive.RemoveOutput(pod)
+	return pod
 }
 
 func (c *capturer) notifyLocked(uid types.UID, t *trackedPod, deleted bool) {
@@ -180,6 +194,7 @@ func (c *capturer) finish(one *capture, again bool) {
 	defer c.mu.Unlock()
 	if one.tracked.captures[one.attempt] = nil; again {
 		delete(one.tracked.captures, one.attempt)
+		one.tracked.failed[one.attempt] = true
 	}
 	one.tracked.dropPodIfIdle()
 }
@@ -191,35 +206,4 @@ func (t *trackedPod) dropPodIfIdle() {
 		}
 	}
 	t.pod = nil
-}
-
-// attemptsOf returns the attempts that a pod's status shows, which are those whose logs the kubelet serves.
-func attemptsOf(pod *corev1.Pod) (attempts []attempt) {
-	for _, s := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
-		current, previous := s.State.Running != nil || s.State.Terminated != nil, s.LastTerminationState.Terminated != nil
-		if exit := s.State.Terminated; exit != nil && exit.Reason == "ContainerStatusUnknown" && s.ContainerID == "" && !previous {
-			continue // the pod was deleted before the container started
-		}
-		if current && previous && s.RestartCount > 0 {
-			attempts = append(attempts, attempt{s.Name, s.RestartCount - 1})
-		}
-		if current || previous { // the count grows only when a waiting container starts again
-			attempts = append(attempts, attempt{s.Name, s.RestartCount})
-		}
-	}
-	return attempts
-}
-
-func statusOf(pod *corev1.Pod, container string) corev1.ContainerStatus {
-	for _, s := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
-		if s.Name == container {
-			return s
-		}
-	}
-	return corev1.ContainerStatus{}
-}
-
-func hasExited(pod *corev1.Pod, a attempt) bool {
-	s := statusOf(pod, a.container)
-	return s.RestartCount != a.number || s.State.Running == nil || podstate.IsFinished(pod)
 }

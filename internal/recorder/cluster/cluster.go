@@ -34,6 +34,8 @@ import (
 const (
 	DefaultMaxLogBytes   = 1 << 20
 	DefaultMaxLogStreams = 500
+	// DefaultMaxNodeLogStreams is a quarter of the inotify instances that Linux allows by default.
+	DefaultMaxNodeLogStreams = 32
 )
 
 // maxLogLimit is the largest MaxLogBytes. A log is stored in one row.
@@ -47,6 +49,8 @@ type Config struct {
 	MaxLogBytes int64
 	// MaxLogStreams limits the logs of running containers that are followed at a time. 0 means DefaultMaxLogStreams.
 	MaxLogStreams int
+	// MaxNodeLogStreams limits those on one node. 0 means DefaultMaxNodeLogStreams.
+	MaxNodeLogStreams int
 	// DisableLogs records runs and pods without logs.
 	DisableLogs bool
 	// Log may be nil.
@@ -63,12 +67,13 @@ type Source struct {
 // New returns a source for the cluster of rc. It sends no request.
 func New(rc *rest.Config, cfg Config) (*Source, error) {
 	cfg.MaxLogBytes, cfg.MaxLogStreams = cmp.Or(cfg.MaxLogBytes, DefaultMaxLogBytes), cmp.Or(cfg.MaxLogStreams, DefaultMaxLogStreams)
+	cfg.MaxNodeLogStreams = cmp.Or(cfg.MaxNodeLogStreams, DefaultMaxNodeLogStreams)
 	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	if cfg.MaxLogBytes < archive.MinLogLimit || cfg.MaxLogBytes > maxLogLimit {
 		return nil, errors.New("--max-log-size must be between 16Ki and 64Mi")
 	}
-	if cfg.MaxLogStreams < 0 {
-		return nil, errors.New("--max-log-streams must not be negative")
+	if cfg.MaxLogStreams < 0 || cfg.MaxNodeLogStreams < 0 {
+		return nil, errors.New("--max-log-streams and --max-log-streams-per-node must not be negative")
 	}
 	if cfg.Namespaces = slices.Compact(slices.Sorted(slices.Values(cfg.Namespaces))); len(cfg.Namespaces) == 0 || cfg.Namespaces[0] == "" {
 		cfg.Namespaces = []string{metav1.NamespaceAll}
@@ -92,14 +97,14 @@ func New(rc *rest.Config, cfg Config) (*Source, error) {
 func (s *Source) Feed(ctx context.Context, sink *recorder.Sink) {
 	var running sync.WaitGroup
 	defer running.Wait()
-	owners := newOwners()
+	owners, warnings := newOwners(), &recorder.Warnings{}
 	logs := newCapturer(s.cfg, s.client.CoreV1(), sink, owners, &running)
 	running.Go(func() {
 		for ; ctx.Err() == nil; recorder.Pause(ctx, time.Minute) {
 			owners.forgetDeleted()
 		}
 	})
-	// start returns after the first listing of each stream, so that namespaces are known before runs, and runs before their pods.
+	// start returns after the first listing of each stream, so that namespaces and events precede runs, and runs their pods.
 	start := func(streams ...*stream) {
 		var listed sync.WaitGroup
 		for _, stream := range streams {
@@ -109,17 +114,19 @@ func (s *Source) Feed(ctx context.Context, sink *recorder.Sink) {
 		}
 		listed.Wait()
 	}
-	start(newStream("namespaces", "", s.client.CoreV1().Namespaces(), namespaceHandler{s.cfg.Namespaces}))
+	first := []*stream{newStream("namespaces", "", s.client.CoreV1().Namespaces(), namespaceHandler{s.cfg.Namespaces})}
 	var workloads, pods []*stream
 	for _, ns := range s.cfg.Namespaces {
+		first = append(first, newStream("events", ns, onlyWarnings{s.client.CoreV1().Events(ns)}, warningHandler{warnings, ns}))
 		workloads = append(workloads,
-			newStream("cronjobs.batch", ns, s.client.BatchV1().CronJobs(ns), &workloadHandler{owners, "", ns}),
-			newStream("jobs.batch", ns, s.client.BatchV1().Jobs(ns), &workloadHandler{owners, "job", ns}),
-			newStream("cronjobs.batch.volcano.sh", ns, s.volcano.CronJobs(ns), &workloadHandler{owners, "", ns}),
-			newStream("jobs.batch.volcano.sh", ns, s.volcano.Jobs(ns), &workloadHandler{owners, "vcjob", ns}),
-			newStream("jobflows.flow.volcano.sh", ns, s.volcano.JobFlows(ns), &workloadHandler{owners, "jobflow", ns}))
-		pods = append(pods, newStream("pods", ns, s.client.CoreV1().Pods(ns), podHandler{logs, ns}))
+			newStream("cronjobs.batch", ns, s.client.BatchV1().CronJobs(ns), &workloadHandler{owners, warnings, "", ns}),
+			newStream("jobs.batch", ns, s.client.BatchV1().Jobs(ns), &workloadHandler{owners, warnings, "job", ns}),
+			newStream("cronjobs.batch.volcano.sh", ns, s.volcano.CronJobs(ns), &workloadHandler{owners, warnings, "", ns}),
+			newStream("jobs.batch.volcano.sh", ns, s.volcano.Jobs(ns), &workloadHandler{owners, warnings, "vcjob", ns}),
+			newStream("jobflows.flow.volcano.sh", ns, s.volcano.JobFlows(ns), &workloadHandler{owners, warnings, "jobflow", ns}))
+		pods = append(pods, newStream("pods", ns, s.client.CoreV1().Pods(ns), podHandler{logs, warnings, ns}))
 	}
+	start(first...)
 	start(workloads...)
 	start(pods...)
 }
@@ -156,6 +163,7 @@ func (namespaceHandler) listed(uidSet) change { return nil }
 // workloadHandler handles runs, and the CronJobs that may delete them.
 type workloadHandler struct {
 	owners    *owners
+	warnings  *recorder.Warnings
 	kind      string // of the runs; "" for CronJobs
 	namespace string
 }
@@ -168,7 +176,12 @@ func (h *workloadHandler) observe(_ context.Context, e event) change {
 		return nil
 	}
 	run, deletedAt := archive.Sanitize(e.object), e.deletedAt // smaller in the queue
-	return func(tx *archive.Tx) error { return tx.Put(run, deletedAt) }
+	return func(tx *archive.Tx) error {
+		if err := tx.Put(run, deletedAt); err != nil {
+			return err
+		}
+		return h.warnings.Store(tx, run)
+	}
 }
 
 func (h *workloadHandler) listed(exist uidSet) change {
@@ -181,6 +194,7 @@ func (h *workloadHandler) listed(exist uidSet) change {
 
 type podHandler struct {
 	logs      *capturer
+	warnings  *recorder.Warnings
 	namespace string
 }
 
@@ -191,12 +205,20 @@ func (h podHandler) observe(ctx context.Context, e event) change {
 		return nil
 	}
 	pod, deletedAt := archive.Sanitize(e.object).(*corev1.Pod), e.deletedAt
-	markers := h.logs.observe(ctx, pod, e)
+	markers, policy := h.logs.observe(ctx, pod, e), h.logs.owners.policy(pod)
 	if !archive.Wanted(pod, deletedAt) {
 		return nil
 	}
 	return func(tx *archive.Tx) error {
+		// The Job's events can lag behind the pod's, so its policy is read as late as possible.
+		if now := h.logs.owners.policy(pod); now.known {
+			policy = now
+		}
+		pod := h.logs.storable(pod, policy)
 		err := tx.Put(pod, deletedAt)
+		if err == nil {
+			err = h.warnings.Store(tx, pod)
+		}
 		for _, marker := range markers {
 			if err == nil {
 				err = tx.PutCaptured(pod, marker)
@@ -209,6 +231,37 @@ func (h podHandler) observe(ctx context.Context, e event) change {
 func (h podHandler) listed(exist uidSet) change {
 	h.logs.listed(h.namespace, exist)
 	return nil
+}
+
+type warningHandler struct {
+	warnings  *recorder.Warnings
+	namespace string
+}
+
+func (warningHandler) resumes() bool { return false }
+
+func (h warningHandler) observe(_ context.Context, e event) change {
+	return h.warnings.Observe(e.object.(*corev1.Event), !e.deletedAt.IsZero())
+}
+
+func (h warningHandler) listed(exist uidSet) change {
+	h.warnings.Retain(h.namespace, exist)
+	return nil
+}
+
+// onlyWarnings selects the events of type Warning.
+type onlyWarnings struct {
+	all listWatcher[*corev1.EventList]
+}
+
+func (c onlyWarnings) List(ctx context.Context, opts metav1.ListOptions) (*corev1.EventList, error) {
+	opts.FieldSelector = "type=" + corev1.EventTypeWarning
+	return c.all.List(ctx, opts)
+}
+
+func (c onlyWarnings) Watch(ctx context.Context, opts metav1.ListOptions) (watch.Interface, error) {
+	opts.FieldSelector = "type=" + corev1.EventTypeWarning
+	return c.all.Watch(ctx, opts)
 }
 
 // listWatcher is a typed client.

@@ -106,6 +106,10 @@ func ttlZero(j *batchv1.Job) { j.Spec.TTLSecondsAfterFinished = new(int32(0)) }
 
 // launch starts a run that prints its name.
 func (w *world) launch(name string, options ...func(*batchv1.Job)) *run {
+	return w.launchSilently(name, options...).print(name)
+}
+
+func (w *world) launchSilently(name string, options ...func(*batchv1.Job)) *run {
 	r := &run{w, &batchv1.Job{ObjectMeta: newMeta(name)}, &corev1.Pod{ObjectMeta: newMeta(name + "-pod")}}
 	r.job.Spec.Template.Spec.RestartPolicy = corev1.RestartPolicyNever
 	for _, option := range options {
@@ -114,20 +118,20 @@ func (w *world) launch(name string, options ...func(*batchv1.Job)) *run {
 	r.pod.Spec, r.pod.OwnerReferences = r.job.Spec.Template.Spec, []metav1.OwnerReference{
 		*metav1.NewControllerRef(r.job, batchv1.SchemeGroupVersion.WithKind("Job")),
 	}
-	r.pod.Status.ContainerStatuses = []corev1.ContainerStatus{{Name: "c", State: corev1.ContainerState{Running: &corev1.ContainerStateRunning{}}}}
+	r.pod.Status.ContainerStatuses = []corev1.ContainerStatus{{Name: "c", State: running()}}
 	w.write(watch.Added, r.job)
 	synctest.Wait()
 	w.write(watch.Added, r.pod)
-	return r.print(name)
+	synctest.Wait()
+	return r
 }
 
 func (r *run) print(line string) *run {
-	r.do(func() {
-		key := logKey{r.pod.UID, r.pod.Status.ContainerStatuses[0].RestartCount}
-		r.output[key] = append(r.output[key], time.Now().UTC().Format(time.RFC3339Nano)+" "+line)
-	})
-	synctest.Wait()
-	return r
+	return r.onLog(func(l *containerLog) { l.records = append(l.records, record{at: time.Now(), text: line + "\n"}) })
+}
+
+func running() corev1.ContainerState {
+	return corev1.ContainerState{Running: &corev1.ContainerStateRunning{StartedAt: metav1.Now()}}
 }
 
 func exited(code int32) corev1.ContainerState {
@@ -136,7 +140,10 @@ func exited(code int32) corev1.ContainerState {
 
 // finish completes the run. With vanish, the recorder gets no chance to request the log.
 func (r *run) finish(vanish bool) *run {
-	r.pod.Status.Phase, r.pod.Status.ContainerStatuses[0].State = corev1.PodSucceeded, exited(0)
+	state := &r.pod.Status.ContainerStatuses[0].State
+	started := state.Running.StartedAt
+	r.pod.Status.Phase, *state = corev1.PodSucceeded, exited(0)
+	state.Terminated.StartedAt = started
 	r.job.Status.Conditions = []batchv1.JobCondition{{Type: batchv1.JobComplete, Status: corev1.ConditionTrue, LastTransitionTime: metav1.Now()}}
 	r.write(watch.Modified, r.job)
 	if vanish {
@@ -198,7 +205,7 @@ func TestLogsOfPodsThatVanishAreFollowed(t *testing.T) {
 		w.launch("unexpected").finish(true)
 		w.expect(0, "deadline deleted=true lost=0: deadline", "history deleted=true lost=0: history", "kept deleted=false lost=0: kept",
 			"terminating deleted=true lost=0: terminating|SIGTERM", "ttl deleted=true lost=0: ttl|end",
-			"unexpected deleted=true lost=1: it was lost: the pod was deleted first")
+			"unexpected deleted=true lost=0: unexpected")
 		if h := w.recorder.Health(); !h.Recording {
 			w.Errorf("without Volcano's CRDs: %+v", h)
 		}
@@ -227,6 +234,7 @@ func TestRestartResumesOrShowsAGap(t *testing.T) {
 		before, across := w.launch("before").finish(false), w.launch("across", ttlZero)
 		settle()
 		w.stop()
+		requests := w.requests["before-pod"]
 		w.launch("down", ttlZero).finish(true)
 		w.launch("waiting").finish(false)
 		w.start()
@@ -236,8 +244,8 @@ func TestRestartResumesOrShowsAGap(t *testing.T) {
 			"down deleted=true lost=1: it was lost: the pod was deleted first", "waiting deleted=false lost=0: waiting",
 		}
 		w.expect(0, recorded...)
-		if n := w.requests["before-pod"]; n != 1 {
-			w.Errorf("a stored log was requested %d times", n)
+		if n := w.requests["before-pod"]; n != requests {
+			w.Errorf("a stored log was requested %d more times", n-requests)
 		}
 
 		w.stop()
@@ -280,11 +288,11 @@ func TestBrokenStreamResumesOrIsMarked(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.start()
 		resumed, cut := w.launch("resumed", ttlZero).print("same second"), w.launch("cut", ttlZero)
-		w.do(func() { w.cuts++ })
+		w.do(func() { w.resets++ })
 		resumed.print("meanwhile")
 		settle()
 		resumed.print("end").finish(true)
-		w.do(func() { w.cuts, w.logError = w.cuts+1, apierrors.NewServiceUnavailable("node is down") })
+		w.do(func() { w.resets, w.logError = w.resets+1, apierrors.NewServiceUnavailable("node is down") })
 		settle()
 		cut.print("unseen").finish(true)
 		w.expect(0, "cut deleted=true lost=1: cut|[drover: the end of this log may have been lost: node is down]",
@@ -344,7 +352,7 @@ func TestBusyNamespaceLeavesSlotsForOthers(t *testing.T) {
 		request := func(namespace string, n int) {
 			for range n {
 				go func() {
-					if s.acquire(t.Context(), namespace, nil) {
+					if s.acquire(t.Context(), claim{namespace, true}, nil) {
 						granted <- namespace
 					}
 				}()
@@ -383,11 +391,14 @@ func TestLogCutAtAnyByteIsJoinedWithoutRepeats(t *testing.T) {
 		if cut > 200 && cut < len(whole)-100 {
 			continue
 		}
-		text := newLogText(1 << 20)
-		if _, err := text.read(io.MultiReader(strings.NewReader(whole[:cut]), iotest.ErrReader(io.ErrUnexpectedEOF)), time.Time{}); err == nil {
+		text, life := newLogText(1<<20), lifetime{started: time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)}
+		if _, err := text.read(io.MultiReader(strings.NewReader(whole[:cut]), iotest.ErrReader(io.ErrUnexpectedEOF)), life, false); err == nil {
 			t.Fatalf("cut at %d: no error", cut)
 		}
-		_, err := text.read(strings.NewReader(response(text.resumeAt())), time.Time{})
+		again := response(text.resumeAt())
+		text.read(strings.NewReader(again[:min(len(again), cut+7)]), life, false) // the API server ends this one normally
+		_, err := text.read(strings.NewReader(response(text.resumeAt())), life, false)
+		text.flush()
 		records, _ := decoder.DecodeAll(text.buffer.Data(), nil)
 		var got strings.Builder
 		podlogs.Format(records, podlogs.Options{}, &got)
@@ -399,7 +410,7 @@ func TestLogCutAtAnyByteIsJoinedWithoutRepeats(t *testing.T) {
 
 func TestErrorInTheBodyIsNotALog(t *testing.T) {
 	text := newLogText(1 << 20)
-	_, err := text.read(strings.NewReader("unable to retrieve container logs for containerd://1"), time.Time{})
+	_, err := text.read(strings.NewReader("unable to retrieve container logs for containerd://1"), lifetime{}, false)
 	if !strings.Contains(fmt.Sprint(err), "unable to retrieve") || text.buffer.Data() != nil {
 		t.Errorf("got %v", err)
 	}

@@ -44,7 +44,7 @@ type owner struct {
 type logPolicy struct {
 	known   bool // the Job has been seen
 	exclude bool
-	follow  bool // from the start
+	urgent  bool // the pod may be deleted as soon as it finishes
 }
 
 func newOwners() *owners { return &owners{byUID: map[types.UID]owner{}} }
@@ -110,10 +110,10 @@ func (o *owners) forgetDeleted() {
 	})
 }
 
-// policy follows the pods of a Job that has not been seen yet, because its events can lag behind theirs.
+// policy takes the pods of a Job that has not been seen yet as urgent, because its events can lag behind theirs.
 func (o *owners) policy(pod *corev1.Pod) logPolicy {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	run, known := o.byUID[metav1.GetControllerOfNoCopy(pod).UID]
-	return logPolicy{known: known, exclude: run.excludesLogs, follow: !known || run.deletesAtOnce || o.byUID[run.parent].deletesAtOnce}
+	return logPolicy{known: known, exclude: run.excludesLogs, urgent: !known || run.deletesAtOnce || o.byUID[run.parent].deletesAtOnce}
 }

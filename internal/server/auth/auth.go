@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Package auth identifies the users of drover-server. The API server reviews bearer tokens. Browsers sign in with OIDC or a pasted
-// token, and keep their session in an encrypted cookie, so replicas share only a key. The package decides nothing about permissions.
+// token, and keep their session in an encrypted cookie, or in a Store if it is too large. The package decides nothing about permissions.
 //
 // Start reading at Authenticator.Authenticate.
 package auth
@@ -16,7 +16,9 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sync/singleflight"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/util/cache"
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/apiserver/pkg/authentication/authenticator"
 	tokencache "k8s.io/apiserver/pkg/authentication/token/cache"
@@ -42,6 +44,8 @@ type Identity struct {
 	user.Info
 	// Token is the user's credential for the API server. It is "" for an OIDC user, whom the API server does not know.
 	Token string
+	// GroupsOmitted is true if the OIDC provider left the user's groups out of the ID token, so that no binding of a group applies.
+	GroupsOmitted bool
 }
 
 // Config configures an Authenticator.
@@ -51,6 +55,8 @@ type Config struct {
 	CacheTTL time.Duration
 	// SessionKey encrypts the cookies. It has at least MinKeyLength bytes.
 	SessionKey []byte
+	// Store holds large sessions, and lets one replica at a time renew a session.
+	Store Store
 	// ExternalURL is where browsers reach the server. OIDC requires it.
 	ExternalURL *url.URL
 	// OIDC is disabled if its IssuerURL is "".
@@ -65,6 +71,9 @@ type Authenticator struct {
 	tokens  authenticator.Token
 	cookies *cookieJar
 	oidc    *oidcClient // nil if disabled
+
+	stored   *cache.LRUExpireCache // values of the Store: a session or an *oidcLogin
+	renewals singleflight.Group
 }
 
 // New returns an Authenticator. It sends no request.
@@ -77,6 +86,7 @@ func New(cfg Config) (*Authenticator, error) {
 		return nil, err
 	}
 	a := &Authenticator{Config: cfg, tokens: tokencache.New(reviewer, false, cfg.CacheTTL, 0)}
+	a.stored = cache.NewLRUExpireCacheWithClock(maxCachedValues, cfg.Clock)
 	if a.cookies, err = newCookieJar(cfg.SessionKey, cfg.ExternalURL, cfg.Clock); err != nil {
 		return nil, err
 	}
@@ -86,12 +96,6 @@ func New(cfg Config) (*Authenticator, error) {
 		}
 	}
 	return a, nil
-}
-
-// session is the content of the session cookie: a pasted token, or an OIDC login.
-type session struct {
-	Token string     `json:"token,omitempty"`
-	OIDC  *oidcLogin `json:"oidc,omitempty"`
 }
 
 // BearerToken returns the token in the headers of r, or "".
@@ -109,11 +113,10 @@ func (a *Authenticator) Authenticate(w http.ResponseWriter, r *http.Request) (*I
 	if token := BearerToken(r); token != "" {
 		return a.authenticateToken(r.Context(), token)
 	}
-	var s session
-	end, ok := a.cookies.read(r, sessionCookie, &s)
+	s, end, err := a.readSession(r)
 	switch {
-	case !ok:
-		return nil, ErrUnauthenticated
+	case err != nil:
+		return nil, err
 	case s.OIDC == nil:
 		return a.authenticateToken(r.Context(), s.Token)
 	case a.oidc == nil || s.OIDC.Client != a.oidc.fingerprint:
@@ -121,11 +124,14 @@ func (a *Authenticator) Authenticate(w http.ResponseWriter, r *http.Request) (*I
 	case a.Clock.Now().Before(s.OIDC.Expiry):
 		return s.OIDC.identity(), nil
 	}
-	login, err := a.oidc.refresh(r.Context(), s.OIDC)
+	login, err := a.renew(r.Context(), s.OIDC)
+	if login != nil {
+		err = errors.Join(err, a.writeSession(w, r, session{OIDC: login}, end))
+	}
 	if err != nil {
 		return nil, err
 	}
-	return login.identity(), a.cookies.write(w, r, sessionCookie, session{OIDC: login}, end)
+	return login.identity(), nil
 }
 
 // authenticateToken tries the API server first: if it trusts the OIDC issuer too, the user then has the same name as with kubectl.

@@ -23,6 +23,7 @@ import (
 	clocktesting "k8s.io/utils/clock/testing"
 
 	"github.com/drover-dev/drover/internal/server/history"
+	"github.com/drover-dev/drover/internal/server/sessions"
 	"github.com/drover-dev/drover/internal/testutil/oidcprovider"
 )
 
@@ -38,6 +39,7 @@ type fixture struct {
 	browser  *http.Client
 	current  atomic.Pointer[http.ServeMux]
 	revoked  atomic.Bool
+	store    *flakyStore
 }
 
 func must(t *testing.T, err error) {
@@ -63,9 +65,13 @@ func newFixture(t *testing.T) *fixture {
 	f.url = server.URL
 	external, _ := url.Parse(f.url)
 	client := kubernetes.NewForConfigOrDie(&rest.Config{Host: api.URL, QPS: -1, ContentConfig: rest.ContentConfig{ContentType: "application/json"}})
+	table, err := sessions.SQLite(t.TempDir(), f.clock)
+	must(t, err)
+	t.Cleanup(func() { table.Close() })
+	f.store = &flakyStore{Store: table}
 	f.config = Config{
 		Reviews: client.AuthenticationV1(), SessionKey: make([]byte, MinKeyLength), ExternalURL: external, Clock: f.clock,
-		Log: slog.New(slog.DiscardHandler), OIDC: OIDCConfig{
+		Store: f.store, Log: slog.New(slog.DiscardHandler), OIDC: OIDCConfig{
 			IssuerURL: idp.URL, ClientID: oidcprovider.ClientID, ClientSecret: oidcprovider.ClientSecret,
 			UsernameClaim: "sub", UsernamePrefix: "oidc:", GroupsClaim: "groups", GroupsPrefix: "oidc:",
 		},
@@ -103,6 +109,9 @@ func (f *fixture) restart() {
 			a.Reject(w, err)
 		} else {
 			fmt.Fprintf(w, "%s %v token=%t", id.GetName(), id.GetGroups(), id.Token != "")
+			if id.GroupsOmitted {
+				fmt.Fprint(w, " groups omitted")
+			}
 		}
 	})
 	f.current.Store(mux)
@@ -179,6 +188,10 @@ func TestPastedToken(t *testing.T) {
 	}
 	f.want(signIn("expired"), rejected)
 	f.want(signIn(""), rejected)
+	f.want(signIn("valid"+strings.Repeat("x", 20000)), "204")
+	f.want(f.get("/user"), "200 robot [] token=true")
+	f.want(f.send(f.browser, http.MethodPost, "/auth/logout", ""), "204")
+	f.store.down.Store(true)
 	f.want(signIn("valid"+strings.Repeat("x", 20000)), "400 "+errCookieTooLarge.Error())
 	f.want(f.get("/user"), rejected)
 	for _, token := range []string{"valid" + strings.Repeat("x", 8000), " Bearer valid\n"} { // three cookies, then one

@@ -67,6 +67,11 @@ func (j *cookieJar) read(r *http.Request, purpose string, value any) (expiry tim
 			text += c.Value
 		}
 	}
+	return j.open(text, purpose, value)
+}
+
+// open decodes the result of seal into value. It reports false if the text is altered, expired or was sealed for another purpose.
+func (j *cookieJar) open(text, purpose string, value any) (expiry time.Time, ok bool) {
 	data, err := base64.RawURLEncoding.DecodeString(text)
 	if err == nil {
 		data, err = j.aead.Open(nil, nil, data, []byte(purpose))
@@ -76,12 +81,19 @@ func (j *cookieJar) read(r *http.Request, purpose string, value any) (expiry tim
 	return e.Expiry, ok
 }
 
-func (j *cookieJar) write(w http.ResponseWriter, r *http.Request, purpose string, value any, expiry time.Time) error {
+func (j *cookieJar) seal(purpose string, value any, expiry time.Time) (string, error) {
 	data, err := json.Marshal(envelope{expiry, value})
+	if err != nil {
+		return "", err
+	}
+	return base64.RawURLEncoding.EncodeToString(j.aead.Seal(nil, nil, data, []byte(purpose))), nil
+}
+
+func (j *cookieJar) write(w http.ResponseWriter, r *http.Request, purpose string, value any, expiry time.Time) error {
+	text, err := j.seal(purpose, value, expiry)
 	if err != nil {
 		return err
 	}
-	text := base64.RawURLEncoding.EncodeToString(j.aead.Seal(nil, nil, data, []byte(purpose)))
 	if len(text) > maxCookieParts*maxCookieBytes {
 		return errCookieTooLarge
 	}

@@ -13,7 +13,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/coreos/go-oidc/v3/oidc"
 	"golang.org/x/oauth2"
 )
 
@@ -72,10 +71,13 @@ func (a *Authenticator) signInWithToken(w http.ResponseWriter, r *http.Request) 
 }
 
 func (a *Authenticator) startSession(w http.ResponseWriter, r *http.Request, s session, id *Identity) error {
-	if err := a.cookies.write(w, r, sessionCookie, s, a.Clock.Now().Add(maxSessionAge)); err != nil {
+	if err := a.writeSession(w, r, s, a.Clock.Now().Add(maxSessionAge)); err != nil {
 		return err
 	}
 	a.Log.Info("Signed in", "user", id.GetName())
+	if id.GroupsOmitted {
+		a.Log.Warn("The OIDC provider left the groups out of the ID token, as Entra ID does above 200 groups", "user", id.GetName())
+	}
 	return nil
 }
 
@@ -100,7 +102,7 @@ func (a *Authenticator) startLogin(w http.ResponseWriter, r *http.Request) {
 		a.failLogin(w, err)
 		return
 	}
-	redirect(w, cfg.AuthCodeURL(pending.State, oidc.Nonce(pending.Nonce), oauth2.S256ChallengeOption(pending.Verifier)))
+	redirect(w, cfg.AuthCodeURL(pending.State, a.oidc.loginOptions(pending)...))
 }
 
 func (a *Authenticator) finishLogin(w http.ResponseWriter, r *http.Request) {

@@ -18,8 +18,6 @@ import (
 
 	"github.com/coreos/go-oidc/v3/oidc"
 	"golang.org/x/oauth2"
-	"golang.org/x/sync/singleflight"
-	"k8s.io/apimachinery/pkg/util/cache"
 	"k8s.io/apiserver/pkg/authentication/user"
 	"k8s.io/client-go/util/cert"
 	"k8s.io/utils/clock"
@@ -29,9 +27,7 @@ import (
 
 const (
 	providerTimeout = 15 * time.Second
-	// A refresh token may work only once, but a page sends several requests with the same cookie. They share the renewal for this long.
-	renewalReuse = time.Minute
-	maxRenewals  = 1000
+	googleIssuer    = "https://accounts.google.com"
 	// reservedPrefix starts the names of Kubernetes' own users and groups, which an OIDC provider must not claim.
 	reservedPrefix = "system:"
 )
@@ -66,16 +62,18 @@ func (c OIDCConfig) Validate() error {
 
 // oidcLogin is what a session keeps of a verified ID token.
 type oidcLogin struct {
-	Client       string    `json:"client"` // oidcClient.fingerprint
-	Subject      string    `json:"subject"`
-	User         string    `json:"user"`
-	Groups       []string  `json:"groups,omitempty"`
-	Expiry       time.Time `json:"expiry"`
-	RefreshToken string    `json:"refreshToken,omitempty"`
+	Client        string    `json:"client"` // oidcClient.fingerprint
+	Subject       string    `json:"subject"`
+	User          string    `json:"user"`
+	Groups        []string  `json:"groups,omitempty"`
+	GroupsOmitted bool      `json:"groupsOmitted,omitempty"`
+	Expiry        time.Time `json:"expiry"`
+	RefreshToken  string    `json:"refreshToken,omitempty"`
 }
 
 func (l *oidcLogin) identity() *Identity {
-	return &Identity{Info: &user.DefaultInfo{Name: l.User, Groups: slices.Concat(l.Groups, []string{user.AllAuthenticated})}}
+	groups := slices.Concat(l.Groups, []string{user.AllAuthenticated})
+	return &Identity{Info: &user.DefaultInfo{Name: l.User, Groups: groups}, GroupsOmitted: l.GroupsOmitted}
 }
 
 type oidcClient struct {
@@ -86,8 +84,6 @@ type oidcClient struct {
 	http        *http.Client
 	clock       clock.PassiveClock
 	provider    atomic.Pointer[oidc.Provider]
-	renewing    singleflight.Group
-	renewed     *cache.LRUExpireCache // refresh token to *oidcLogin
 }
 
 func newOIDCClient(cfg OIDCConfig, redirectURL string, clock clock.PassiveClock) (*oidcClient, error) {
@@ -103,7 +99,6 @@ func newOIDCClient(cfg OIDCConfig, redirectURL string, clock clock.PassiveClock)
 	return &oidcClient{
 		OIDCConfig: cfg, fingerprint: fmt.Sprintf("%.8x", sha256.Sum256(fmt.Appendf(nil, "%q", mapping))), redirectURL: redirectURL,
 		http: &http.Client{Transport: transport, Timeout: providerTimeout}, clock: clock,
-		renewed: cache.NewLRUExpireCacheWithClock(maxRenewals, clock),
 	}, nil
 }
 
@@ -155,13 +150,16 @@ func (c *oidcClient) verify(ctx context.Context, raw string) (_ *oidcLogin, nonc
 		return nil, "", err
 	}
 	token, err := p.Verifier(&oidc.Config{ClientID: c.ClientID, Now: c.clock.Now}).Verify(ctx, raw)
+	if err != nil && strings.Contains(err.Error(), "fetching keys") { // go-oidc flattens this error to text
+		return nil, "", fmt.Errorf("reading the keys of the OIDC provider: %w", err)
+	}
 	var claims map[string]any
 	if err == nil {
 		err = token.Claims(&claims)
 	}
 	login := &oidcLogin{Client: c.fingerprint}
 	if err == nil {
-		login.Subject, login.Expiry = token.Subject, token.Expiry
+		login.Subject, login.Expiry, login.GroupsOmitted = token.Subject, token.Expiry, c.omitsGroups(claims)
 		login.User, login.Groups, err = c.mapClaims(claims)
 	}
 	if err != nil {
@@ -193,13 +191,30 @@ func (c *oidcClient) mapClaims(claims map[string]any) (name string, groups []str
 	return name, groups, nil
 }
 
+// omitsGroups reports whether a token only refers to the user's groups. Entra ID does that above 200 groups, with a distributed claim
+// (OpenID Connect Core, section 5.6.2) or with hasgroups.
+func (c *oidcClient) omitsGroups(claims map[string]any) bool {
+	distributed, _ := claims["_claim_names"].(map[string]any)
+	return claims[c.GroupsClaim] == nil && (distributed[c.GroupsClaim] != nil || c.GroupsClaim == "groups" && claims["hasgroups"] != nil)
+}
+
+// loginOptions returns the parameters of an authorization request. Google does not have the scope offline_access. It issues a refresh
+// token only with access_type=offline, which other providers must ignore, and only if the user was asked for consent.
+func (c *oidcClient) loginOptions(pending pendingLogin) []oauth2.AuthCodeOption {
+	options := []oauth2.AuthCodeOption{oidc.Nonce(pending.Nonce), oauth2.S256ChallengeOption(pending.Verifier), oauth2.AccessTypeOffline}
+	if c.IssuerURL == googleIssuer {
+		options = append(options, oauth2.SetAuthURLParam("prompt", "consent"))
+	}
+	return options
+}
+
 // exchange redeems an authorization code.
 func (c *oidcClient) exchange(ctx context.Context, code string, pending pendingLogin) (*oidcLogin, error) {
 	cfg, err := c.oauth(ctx)
 	if err != nil {
 		return nil, err
 	}
-	token, err := cfg.Exchange(oidc.ClientContext(ctx, c.http), code, oauth2.VerifierOption(pending.Verifier))
+	token, err := cfg.Exchange(c.tokenContext(ctx), code, oauth2.VerifierOption(pending.Verifier))
 	if err != nil {
 		return nil, fmt.Errorf("redeeming the authorization code: %w", err)
 	}
@@ -217,41 +232,4 @@ func (c *oidcClient) verifyResponse(ctx context.Context, token *oauth2.Token) (_
 		login.RefreshToken = token.RefreshToken
 	}
 	return login, nonce, err
-}
-
-// refresh renews a login whose ID token has expired. This is when a removed user or group takes effect.
-func (c *oidcClient) refresh(ctx context.Context, old *oidcLogin) (*oidcLogin, error) {
-	if old.RefreshToken == "" {
-		return nil, ErrUnauthenticated
-	}
-	result, err, _ := c.renewing.Do(old.RefreshToken, func() (any, error) {
-		if cached, ok := c.renewed.Get(old.RefreshToken); ok {
-			return cached, nil
-		}
-		login, err := c.redeemRefreshToken(context.WithoutCancel(ctx), old) // other requests may be waiting for it
-		if err == nil {
-			c.renewed.Add(old.RefreshToken, login, min(renewalReuse, login.Expiry.Sub(c.clock.Now())))
-		}
-		return login, err
-	})
-	return result.(*oidcLogin), err
-}
-
-func (c *oidcClient) redeemRefreshToken(ctx context.Context, old *oidcLogin) (*oidcLogin, error) {
-	cfg, err := c.oauth(ctx)
-	if err != nil {
-		return nil, err
-	}
-	token, err := cfg.TokenSource(oidc.ClientContext(ctx, c.http), &oauth2.Token{RefreshToken: old.RefreshToken}).Token()
-	if rejection, ok := errors.AsType[*oauth2.RetrieveError](err); ok && rejection.Response.StatusCode < http.StatusInternalServerError {
-		return nil, ErrUnauthenticated
-	}
-	if err != nil {
-		return nil, fmt.Errorf("renewing the session at the OIDC provider: %w", err)
-	}
-	login, _, err := c.verifyResponse(ctx, token)
-	if err == nil && login.Subject != old.Subject {
-		return nil, ErrUnauthenticated
-	}
-	return login, err
 }

@@ -112,6 +112,12 @@ func (o *options) run(ctx context.Context, newActor func(*rest.Config) server.Ac
 	if cfg.Auth.SessionKey, err = o.sessionKey(log); err != nil {
 		return err
 	}
+	table, err := o.openSessions()
+	if err != nil {
+		return err
+	}
+	defer func() { _ = table.Close() }() // every statement is committed
+	cfg.Auth.Store = table
 	rec, err := o.newRecorder(cfg.Cluster, store, log)
 	if err != nil {
 		return err
@@ -159,7 +165,8 @@ func (o *options) openStore() (*archive.Store, error) {
 
 func (o *options) newRecorder(config *rest.Config, store *archive.Store, log *slog.Logger) (*recorder.Recorder, error) {
 	source, err := cluster.New(config, cluster.Config{
-		Namespaces: o.namespaces, MaxLogBytes: o.maxLogSize.Value(), MaxLogStreams: o.maxLogStreams, DisableLogs: !o.recordLogs, Log: log,
+		Namespaces: o.namespaces, MaxLogBytes: o.maxLogSize.Value(), MaxLogStreams: o.maxLogStreams, MaxNodeLogStreams: o.maxNodeLogStreams,
+		DisableLogs: !o.recordLogs, Log: log,
 	})
 	if err != nil {
 		return nil, err

@@ -39,6 +39,7 @@ type options struct {
 	retention            time.Duration
 	maxSize, maxLogSize  resource.QuantityValue
 	maxLogStreams        int
+	maxNodeLogStreams    int
 	recordLogs           bool
 
 	listen, metricsListen string
@@ -70,6 +71,8 @@ func (o *options) addFlags(flags *pflag.FlagSet) {
 	flags.BoolVar(&o.recordLogs, "record-logs", true, "Record the logs of pods")
 	flags.Var(&o.maxLogSize, "max-log-size", "Size to keep of each container's log, from its start and its end")
 	flags.IntVar(&o.maxLogStreams, "max-log-streams", cluster.DefaultMaxLogStreams, "Maximum number of logs to read concurrently")
+	flags.IntVar(&o.maxNodeLogStreams, "max-log-streams-per-node", cluster.DefaultMaxNodeLogStreams,
+		"Maximum number of logs to follow on one node; each takes one of its inotify instances")
 
 	flags.StringVar(&o.listen, "listen", "127.0.0.1:8080", "Address of the dashboard and its API")
 	flags.StringVar(&o.certFile, "tls-cert-file", "", "Serve HTTPS with this PEM certificate chain, which is reloaded when it changes")
@@ -123,6 +126,8 @@ func (o *options) validateStorage() error {
 		return fmt.Errorf("--max-log-size=%s: use at least 16Ki, or --record-logs=false", o.maxLogSize.String())
 	case o.maxLogStreams < 1:
 		return fmt.Errorf("--max-log-streams=%d: use at least 1, or --record-logs=false", o.maxLogStreams)
+	case o.maxNodeLogStreams < 1:
+		return fmt.Errorf("--max-log-streams-per-node=%d: use at least 1, or --record-logs=false", o.maxNodeLogStreams)
 	}
 	return nil
 }

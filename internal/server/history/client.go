@@ -112,6 +112,12 @@ func (c *Client) Pods(ctx context.Context, run types.UID, limit int) ([]*corev1.
 	return out.Pods, err
 }
 
+// Warnings returns the stored warning events about a run and its pods.
+func (c *Client) Warnings(ctx context.Context, run types.UID) ([]corev1.Event, error) {
+	out, err := c.call(ctx, "warnings", request{Run: run})
+	return out.Events, err
+}
+
 // Log writes the output of a container's last attempt, or of the one before.
 func (c *Client) Log(ctx context.Context, pod *corev1.Pod, container string, previous bool, o podlogs.Options, w io.Writer) error {
 	out, err := c.call(ctx, "log", request{Log: &logRequest{

@@ -59,6 +59,10 @@ var methods = map[string]method{
 		out.Pods, err = a.Pods(ctx, in.Run, max(0, in.Limit))
 		return err
 	},
+	"warnings": func(ctx context.Context, a query.Archive, in *request, out *response) (err error) {
+		out.Events, err = a.Warnings(ctx, in.Run)
+		return err
+	},
 	"object": serveObject,
 	"log":    serveLog,
 }

@@ -60,6 +60,7 @@ type response struct {
 	Kind   string                  `json:"kind,omitempty"` // of Object, as in archive.Run
 	Object json.RawMessage         `json:"object,omitempty"`
 	Pods   []*corev1.Pod           `json:"pods,omitempty"`
+	Events []corev1.Event          `json:"events,omitempty"`
 	Log    []byte                  `json:"log,omitempty"`
 }
 

@@ -40,6 +40,7 @@ type Provider struct {
 	mu     sync.Mutex
 	users  map[string]map[string]any
 	grants map[string]url.Values // the authorization request of each unused code and refresh token
+	outage map[string]int        // by path, the status code of its next response
 }
 
 // New returns a provider without users.
@@ -53,7 +54,10 @@ func New(tb testing.TB, issuer string, clock clock.PassiveClock) *Provider {
 		PublicKeys: []oidctest.PublicKey{{PublicKey: key.Public(), KeyID: "key", Algorithm: oidc.ES256}}, Algorithms: []string{oidc.ES256},
 	}
 	keys.SetIssuer(issuer)
-	return &Provider{issuer: issuer, clock: clock, key: key, keys: keys, users: map[string]map[string]any{}, grants: map[string]url.Values{}}
+	return &Provider{
+		issuer: issuer, clock: clock, key: key, keys: keys,
+		users: map[string]map[string]any{}, grants: map[string]url.Values{}, outage: map[string]int{},
+	}
 }
 
 // SetUser sets the claims of a user, which override the standard ones. nil removes the user.
@@ -61,6 +65,13 @@ func (p *Provider) SetUser(name string, claims map[string]any) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.users[name] = claims
+}
+
+// FailOnce makes the next request for a path, such as /token or /keys, fail with a status code.
+func (p *Provider) FailOnce(path string, code int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.outage[path] = code
 }
 
 // IDToken returns a signed token for a subject, with claims that override the standard ones.
@@ -75,6 +86,11 @@ func (p *Provider) IDToken(subject string, claims map[string]any) string {
 func (p *Provider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if code := p.outage[r.URL.Path]; code != 0 {
+		delete(p.outage, r.URL.Path)
+		http.Error(w, http.StatusText(code), code)
+		return
+	}
 	switch r.URL.Path {
 	case "/auth":
 		p.authorizeLocked(w, r)

@@ -3,9 +3,9 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"errors"
+	"io"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -36,9 +36,7 @@ func (a archivedRuns) Pods(ctx context.Context, run types.UID, limit int) (pods 
 	return pods, len(runs) > 0, errors.Join(err, r.Close())
 }
 
-func (a archivedRuns) Log(ctx context.Context, pod *corev1.Pod, o *corev1.PodLogOptions) ([]byte, error) {
-	var text bytes.Buffer
+func (a archivedRuns) Log(ctx context.Context, pod *corev1.Pod, container string, previous bool, o podlogs.Options, out io.Writer) error {
 	r := archive.NewReader(a.dataDir)
-	err := r.Log(ctx, pod, o.Container, o.Previous, podlogs.Options{Tail: o.TailLines, LimitBytes: o.LimitBytes}, &text)
-	return text.Bytes(), errors.Join(err, r.Close())
+	return errors.Join(r.Log(ctx, pod, container, previous, o, out), r.Close())
 }

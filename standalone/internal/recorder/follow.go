@@ -3,6 +3,7 @@
 package recorder
 
 import (
+	"bytes"
 	"context"
 	"log/slog"
 	"strings"
@@ -19,6 +20,7 @@ import (
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/apis/volcano/flow"
 	"github.com/drover-dev/drover/internal/archive"
+	"github.com/drover-dev/drover/internal/recorder"
 )
 
 // Store is the API server's key-value store. Unlike the API server's watch cache, its history survives a restart.
@@ -36,6 +38,7 @@ type Store interface {
 const (
 	jobPrefix        = "/registry/jobs/"
 	volcanoJobPrefix = "/registry/batch.volcano.sh/jobs/"
+	eventPrefix      = "/registry/events/"
 	// checkpointInterval is how often the position advances without a finished run. It is well below the store's history.
 	checkpointInterval = 20 * time.Second
 )
@@ -56,6 +59,9 @@ type follower struct {
 	log   *slog.Logger
 	apply func(func(*archive.Tx) error) error
 	gap   func(archive.Gap) error
+
+	warnings recorder.Warnings
+	cached   map[string]*corev1.Event // by key, the identity of each event in warnings
 
 	revision int64     // everything up to here has been applied
 	lastSent time.Time // when revision was last sent to the archive
@@ -78,10 +84,18 @@ func (f *follower) follow(ctx context.Context) error {
 			return err
 		}
 	}
+	if err := f.listWarnings(ctx); err != nil {
+		return err
+	}
 	// The API server changes one object per revision, so each change completes its revision.
 	return f.store.Watch(ctx, f.revision, func(key string, value []byte, revision int64) (err error) {
 		var deletedAt time.Time
-		if value == nil && newObject(key) != nil {
+		if strings.HasPrefix(key, eventPrefix) {
+			f.revision = revision
+			if change := f.observeEvent(key, value); change != nil {
+				return f.advance(change)
+			}
+		} else if value == nil && newObject(key) != nil {
 			if value, err = f.store.Get(ctx, key, revision-1); err != nil {
 				return err
 			}
@@ -92,7 +106,7 @@ func (f *follower) follow(ctx context.Context) error {
 		if obj == nil && time.Since(f.lastSent) < checkpointInterval {
 			return nil
 		}
-		return f.advance(func(tx *archive.Tx) error { return tx.Put(obj, deletedAt) })
+		return f.advance(f.put(obj, deletedAt))
 	})
 }
 
@@ -106,7 +120,7 @@ func (f *follower) relist(ctx context.Context, revision int64) error {
 				return nil
 			}
 			exist[obj.(metav1.Object).GetUID()] = true
-			return f.apply(func(tx *archive.Tx) error { return tx.Put(obj, time.Time{}) })
+			return f.apply(f.put(obj, time.Time{}))
 		})
 		if err != nil {
 			return err
@@ -123,6 +137,41 @@ func (f *follower) relist(ctx context.Context, revision int64) error {
 	}
 	f.revision = revision
 	return f.advance(func(tx *archive.Tx) error { return tx.MarkDeleted("", "", exist) })
+}
+
+func (f *follower) put(obj runtime.Object, deletedAt time.Time) func(*archive.Tx) error {
+	return func(tx *archive.Tx) error {
+		if err := tx.Put(obj, deletedAt); err != nil {
+			return err
+		}
+		return f.warnings.Store(tx, obj)
+	}
+}
+
+// listWarnings reads the warning events that exist at the position.
+func (f *follower) listWarnings(ctx context.Context) error {
+	f.cached = map[string]*corev1.Event{}
+	f.warnings.Retain("", nil)
+	return f.store.List(ctx, eventPrefix, f.revision, func(key string, value []byte) error {
+		if change := f.observeEvent(key, value); change != nil {
+			return f.apply(change)
+		}
+		return nil
+	})
+}
+
+// observeEvent returns the change that stores an event, or nil. A nil value is a deletion.
+func (f *follower) observeEvent(key string, value []byte) func(*archive.Tx) error {
+	if known := f.cached[key]; value == nil && known != nil {
+		delete(f.cached, key)
+		return f.warnings.Observe(known, true)
+	}
+	var e corev1.Event
+	if !bytes.Contains(value, []byte(corev1.EventTypeWarning)) || decode(value, &e) != nil { // most events need not be decoded
+		return nil
+	}
+	f.cached[key] = &corev1.Event{ObjectMeta: metav1.ObjectMeta{Namespace: e.Namespace, UID: e.UID}, InvolvedObject: e.InvolvedObject, Type: e.Type}
+	return f.warnings.Observe(&e, false)
 }
 
 // advance applies a change together with the position.

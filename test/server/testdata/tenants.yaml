@@ -61,3 +61,17 @@ items:
   metadata: {name: test-impersonate}
   roleRef: {kind: ClusterRole, name: test-impersonate}
   subjects: [{kind: ServiceAccount, name: drover-server, namespace: drover-system}]
+# The permissions that docs/server.md lists for a run, its pods and their logs.
+- {apiVersion: v1, kind: ServiceAccount, metadata: {name: documented}}
+- apiVersion: rbac.authorization.k8s.io/v1
+  kind: Role
+  metadata: {name: documented, namespace: team-a}
+  rules:
+  - {apiGroups: [batch], resources: [jobs], verbs: [get, list]}
+  - {apiGroups: [""], resources: [pods], verbs: [list]}
+  - {apiGroups: [""], resources: [pods/log], verbs: [get]}
+- apiVersion: rbac.authorization.k8s.io/v1
+  kind: RoleBinding
+  metadata: {name: documented, namespace: team-a}
+  roleRef: {kind: Role, name: documented}
+  subjects: [{kind: ServiceAccount, name: documented, namespace: default}]

@@ -105,7 +105,7 @@ securityContext:
 {{- end }}
 {{- /*
 A Role and its binding, or a ClusterRole if .namespace is "". It is the controller's, or with .server the server's. With .public, it is
-bound to all authenticated users.
+bound to server.discovery.subjects.
 */}}
 {{- define "drover.role" }}
 {{- $kind := ternary "Role" "ClusterRole" (ne .namespace "") }}
@@ -138,9 +138,8 @@ roleRef:
   name: {{ .name }}
 subjects:
 {{- if .public }}
-- apiGroup: rbac.authorization.k8s.io
-  kind: Group
-  name: system:authenticated
+{{- $everyone := dict "apiGroup" "rbac.authorization.k8s.io" "kind" "Group" "name" "system:authenticated" }}
+{{ dig "server" "discovery" "subjects" (list $everyone) .root.Values.AsMap | toYaml }}
 {{- else }}
 - kind: ServiceAccount
   name: {{ if .server }}{{ include "drover.server.name" .root }}{{ else }}{{ include "drover.serviceAccount" .root }}{{ end }}

@@ -101,11 +101,13 @@ func (s *shared) reportDroppedOutput(pod *corev1.Pod, container string, status r
 		return
 	}
 	if lost := status.Exit.LogLost; lost > 0 {
+		podlogs.MarkDropped(status.Spec.LogPath)
 		s.events.container(pod, container, corev1.EventTypeWarning, podlogs.ReasonDropped,
 			fmt.Sprintf("Dropped %s of log output because the node's disk was full or nearly full", machine.FormatBytes(lost)))
 	}
 	spec := &status.Spec
 	if _, err := os.Lstat(spec.LogPath + "." + strconv.Itoa(spec.LogMaxFiles-1)); err == nil {
+		podlogs.MarkDropped(spec.LogPath)
 		s.events.container(pod, container, corev1.EventTypeWarning, podlogs.ReasonDropped,
 			fmt.Sprintf("The log reached the limit of %s per container; only the newest output is kept",
 				machine.FormatBytes(spec.LogMaxBytes*int64(spec.LogMaxFiles))))

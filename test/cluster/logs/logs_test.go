@@ -1,0 +1,131 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package logs
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/drover-dev/drover/internal/podlogs"
+	"github.com/drover-dev/drover/internal/testutil/realcluster"
+)
+
+// A script can call "await NAME", which waits for the file that step creates.
+const jobTemplate = `{apiVersion: batch/v1, kind: Job, metadata: {name: %s}, spec: {backoffLimit: %d, template: {spec: {
+  restartPolicy: %s, terminationGracePeriodSeconds: 1,
+  volumes: [{name: shared, hostPath: {path: %q}}, {name: scratch, emptyDir: {sizeLimit: 1Mi}}],
+  containers: [{name: main, image: "busybox:local",
+    volumeMounts: [{name: shared, mountPath: /shared}, {name: scratch, mountPath: /scratch}],
+    command: [sh, -c, %q]}]}}}}`
+
+type cluster struct {
+	*realcluster.Cluster
+	t *testing.T
+}
+
+func (c cluster) launch(name string, restarts int, script string) {
+	policy := "Never"
+	if restarts > 0 {
+		policy = "OnFailure"
+	}
+	script = `await() { until [ -e /shared/$1 ]; do sleep 0.2; done; }; ` + script
+	c.Apply(fmt.Sprintf(jobTemplate, name, restarts, policy, filepath.Join(c.Dir, "shared"), script))
+}
+
+func (c cluster) step(name string) {
+	if err := os.WriteFile(filepath.Join(c.Dir, "shared", name), nil, 0o600); err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+func (c cluster) awaitFile(pattern string) {
+	c.Eventually(func() error {
+		if found, _ := filepath.Glob(filepath.Join(c.Dir, pattern)); len(found) == 0 {
+			return fmt.Errorf("no file matches %s", pattern)
+		}
+		return nil
+	})
+}
+
+// awaitLog waits until the whole output of the logs command matches the pattern.
+func (c cluster) awaitLog(name, pattern string) {
+	c.Eventually(func() error {
+		got, err := c.TryDrover(realcluster.Current, "logs", name, "--all", "--prefix=false")
+		if err == nil && !regexp.MustCompile(`\A`+pattern+`\z`).MatchString(got) {
+			return fmt.Errorf("the log of %s is %.200q ... %q", name, got, got[max(0, len(got)-300):])
+		}
+		return err
+	})
+}
+
+// expect checks the log of a finished Job while it exists, and after it is deleted.
+func (c cluster) expect(name, pattern string) {
+	c.Await("Failed|Complete", "get", "job", name, "-o", "jsonpath={.status.conditions[*].type}")
+	c.awaitLog(name, pattern)
+	c.Kubectl("delete", "job", name, "--cascade=foreground")
+	c.awaitLog(name, pattern)
+}
+
+func numbers(from, to int) string {
+	var text strings.Builder
+	for n := from; n <= to; n++ {
+		fmt.Fprintln(&text, n)
+	}
+	return text.String()
+}
+
+func TestStoredLogsMatchWhatContainersWrote(t *testing.T) {
+	all := realcluster.Start(t, realcluster.Options{
+		Helm:          []string{"--set=server.enabled=true", "--set=controller.enabled=false"},
+		KubeletConfig: "containerLogMaxSize: 64Ki\ncontainerLogMonitorInterval: 3s",
+		Env:           []string{"KUBELET_FLAGS=--maximum-dead-containers=0"},
+	})
+	all.Kubectl("create", "serviceaccount", "reader")
+	all.Kubectl("create", "rolebinding", "reader", "--clusterrole=view", "--serviceaccount=default:reader")
+	t.Setenv("DROVER_HISTORY_TOKEN", strings.TrimSpace(all.Kubectl("create", "token", "reader")))
+	notice := regexp.QuoteMeta(podlogs.NoticePrefix) + `lines may be missing.*\n`
+	run := func(name string, test func(cluster)) { t.Run(name, func(t *testing.T) { test(cluster{all.For(t), t}) }) }
+
+	run("rotation", func(c cluster) {
+		c.launch("rotated", 0, `echo first; sleep 10; seq 3000; await rotated; echo fatal; exit 1`)
+		c.awaitFile("log/pods/default_rotated-*/main/0.log.*")
+		c.step("rotated")
+		c.expect("rotated", "first\n"+numbers(1, 3000)+"("+notice+")?fatal\n("+notice+")?")
+	})
+	run("restarts", func(c cluster) {
+		c.launch("restarts", 6, `echo >>/scratch/n; n=$(wc -l </scratch/n); echo start $n; sleep 5; echo end $n; [ $n = 3 ]`)
+		c.expect("restarts", "start 1\nend 1\nstart 2\nend 2\nstart 3\nend 3\n")
+	})
+	run("eviction", func(c cluster) {
+		c.launch("evicted", 0, `echo before eviction; head -c 5000000 /dev/zero >/scratch/file; sleep 900`)
+		c.expect("evicted", "before eviction\n")
+	})
+	run("container garbage collection", func(c cluster) {
+		c.launch("collected", 0, `echo the real cause; sleep 5; exit 3`)
+		c.Await("^unable to retrieve", "logs", "job/collected")
+		c.expect("collected", "the real cause\n")
+	})
+	run("a restarted kubelet", func(c cluster) {
+		c.launch("resumed", 0, `seq 10; await down; seq 11 20; touch /shared/printed; await up; printf 'no newline'; exit 1`)
+		c.awaitLog("resumed", numbers(1, 10))
+		c.Run("kill", "kubelet")
+		c.step("down")
+		c.awaitFile("shared/printed")
+		c.Run("start", "kubelet")
+		c.step("up")
+		c.expect("resumed", numbers(1, 20)+"no newline\n?")
+	})
+	run("a stopped kubelet", func(c cluster) {
+		c.launch("cut", 0, `echo first line; sleep 10; touch /shared/followed; await never`)
+		c.awaitFile("shared/followed")
+		// The API server reaches the server's pod without the kubelet.
+		c.Run("kill", "kubelet")
+		c.Kubectl("delete", "job", "cut")
+		c.Kubectl("delete", "pod", "-l", "job-name=cut", "--force", "--grace-period=0")
+		c.awaitLog("cut", "first line\n"+regexp.QuoteMeta(podlogs.EndNoticePrefix)+".*\n")
+	})
+}

@@ -18,7 +18,8 @@ import (
 
 func main() {
 	ctx := cmdutil.UntilSignal(syscall.SIGINT, syscall.SIGTERM)
-	os.Exit(command.Main(ctx, os.Args[1:], os.Stdout, os.Stderr, func(user *rest.Config) server.Actor {
+	streams := command.Streams{In: os.Stdin, Out: os.Stdout, Err: os.Stderr}
+	os.Exit(command.Main(ctx, os.Args[1:], streams, func(user *rest.Config) server.Actor {
 		f := cmdutil.NewFactoryForConfig(user, "")
 		f.Program = "kubectl drover"
 		return action.Runner{Factory: f}

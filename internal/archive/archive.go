@@ -34,6 +34,13 @@ var (
 	ErrFull = errors.New("the disk of the run archive is full")
 	// ErrLocked means that another process is the recorder.
 	ErrLocked = errors.New("another process records into this run archive")
+	// ErrRewound means that the last commit in the database is not the Writer's, as after a failover to a copy that lagged. The Writer
+	// rejects all further transactions, because their positions would cover up the loss.
+	ErrRewound = errors.New("the database has lost commits of this recorder, or another recorder has written to it")
+	// ErrRejected means that a write failed because of its data, so that repeating it cannot help.
+	ErrRejected = errors.New("the record cannot be stored")
+	// ErrUnsupported means that an archive cannot apply the labels or the order of a Filter, or report its usage.
+	ErrUnsupported = errors.New("the run archive cannot answer this query")
 	// ErrNotRecording means that the archive is readable, but its recorder is failing.
 	ErrNotRecording = errors.New("the run archive is not recording")
 )

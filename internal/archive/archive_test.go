@@ -306,7 +306,7 @@ func TestExpiryRemovesEverythingOfARun(t *testing.T) {
 func TestSizeCapRemovesSuccessfulLogsThenOldRuns(t *testing.T) {
 	inBothStores(t, func(t *testing.T, f *fixture) {
 		shrink := func(limit int64) {
-			must(t, f.w.Shrink(t.Context(), limit))
+			f.shrink(limit)
 			if size, err := f.w.Size(t.Context()); err != nil || size > limit {
 				t.Fatalf("%d bytes exceed %d: %v", size, limit, err)
 			}
@@ -338,7 +338,7 @@ func TestSizeCapRemovesSuccessfulLogsThenOldRuns(t *testing.T) {
 		if names := f.names(Filter{}); !strings.HasPrefix(names, "job299 ") || strings.HasSuffix(names, " job0") {
 			t.Errorf("runs: %s", names)
 		}
-		must(t, f.w.Shrink(t.Context(), 1))
+		f.shrink(1)
 		if names := f.names(Filter{}); names != "" {
 			t.Errorf("runs: %s", names)
 		}

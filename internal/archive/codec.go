@@ -31,8 +31,16 @@ func encodeObject(obj any) ([]byte, error) {
 
 func decodeObject(data []byte, into any) error {
 	data, err := decoder().DecodeAll(data, nil)
-	if err != nil {
-		return err
+	if err == nil {
+		err = json.Unmarshal(data, into)
 	}
-	return json.Unmarshal(data, into)
+	if err != nil {
+		return decodeError{err}
+	}
+	return nil
 }
+
+// decodeError means that a stored object is unreadable.
+type decodeError struct{ error }
+
+func (e decodeError) Unwrap() error { return e.error }

@@ -23,15 +23,17 @@ type Filter struct {
 	Since                 time.Time // the earliest End
 	Until                 time.Time // Start is before it
 	DeletedOnly           bool
+	Labels                string `json:",omitempty"` // a label selector; see ParseLabels
 
+	Order Order  `json:",omitempty"` // of Reader.Runs
 	After Cursor // the Cursor of the last run on the previous page
 	Limit int
 }
 
-// Cursor is a position in a list of runs, which is sorted by Start and then by ID, both descending. Unlike an offset, it stays valid
-// while runs are added and removed. The zero value is the beginning.
+// Cursor is a position in a list of runs, for one Order. Unlike an offset, it stays valid while runs are added and removed. The zero
+// value is the beginning.
 type Cursor struct {
-	Start int64 // Unix seconds
+	Start int64 // the Key of the Order
 	ID    int64 // grows in the order of recording
 }
 

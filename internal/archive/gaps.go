@@ -56,6 +56,13 @@ type Gap struct {
 
 // PutGap stores a gap.
 func (t *Tx) PutGap(g Gap) error {
+	if t.guest {
+		return nil
+	}
+	return t.insertGap(g)
+}
+
+func (t *Tx) insertGap(g Gap) error {
 	_, err := t.exec("INSERT INTO gaps VALUES ($1, $2, $3, $4)", g.Namespace, g.From.Unix(), g.To.Unix(), g.Reason)
 	return err
 }

@@ -16,6 +16,7 @@ import (
 const (
 	maxTotal       = 50_000
 	maxSearchTotal = 1000
+	maxLabelTotal  = 250 // no index has the labels and the start time, so each comparison reads a row
 )
 
 // Group stands for Count runs.
@@ -24,13 +25,13 @@ type Group struct {
 	Count int
 }
 
-// Runs returns a page of runs, the latest start first.
+// Runs returns a page of runs in the order of f.
 func (r *Reader) Runs(ctx context.Context, f Filter) ([]Run, error) {
 	s, err := r.selectRuns(ctx, f)
 	if s == nil {
 		return nil, err
 	}
-	groups, _, err := r.details(ctx, s, "SELECT id, 1 AS members, 0 AS total FROM ("+s.latest(f.Limit)+") AS latest")
+	groups, _, err := r.details(ctx, s, "SELECT id, 1 AS members, 0 AS total FROM ("+s.page(f.Limit)+") AS page")
 	var runs []Run
 	for _, group := range groups {
 		runs = append(runs, group.Run)
@@ -46,7 +47,8 @@ func (r *Reader) Groups(ctx context.Context, f Filter) (_ []Group, total int, er
 		return nil, 0, err
 	}
 	return r.details(ctx, s, `WITH grouped AS MATERIALIZED (SELECT series AS key, max(started) AS start, count(*) AS members`+s.from()+` GROUP BY series)
-		SELECT (SELECT id FROM `+s.table("runs_by_series")+` WHERE series = key AND started = start AND `+s.predicate()+latestFirst+` LIMIT 1) AS id,
+		SELECT (SELECT id FROM `+s.table("runs_by_series")+` WHERE series = key AND started = start AND `+s.predicate()+
+		Newest.clause(true)+` LIMIT 1) AS id,
 			members, (SELECT count(*) FROM grouped) AS total
 		FROM (SELECT * FROM grouped ORDER BY start DESC, key`+limitClause(f.Limit)+`) AS page`)
 }
@@ -94,7 +96,7 @@ func (r *Reader) Count(ctx context.Context, f Filter) (map[Outcome]int, error) {
 
 // Total returns the number of matching runs, or a lower bound if counting them would slow a page down. It ignores paging.
 func (r *Reader) Total(ctx context.Context, f Filter) (n int, exact bool, err error) {
-	f.After = Cursor{}
+	f.After, f.Order = Cursor{}, Newest
 	s, err := r.selectRuns(ctx, f)
 	if s == nil {
 		return 0, true, err
@@ -104,7 +106,10 @@ func (r *Reader) Total(ctx context.Context, f Filter) (n int, exact bool, err er
 	}
 	rows, limit := "SELECT 1"+s.from(), maxTotal
 	if s.dense {
-		rows, limit = "SELECT 1"+s.fromLatest()+latestFirst, maxSearchTotal
+		rows, limit = "SELECT 1"+s.fromFirst()+Newest.clause(true), maxSearchTotal
+		if len(s.labels) > 0 {
+			limit = maxLabelTotal
+		}
 	}
 	err = r.eachRow(ctx, "SELECT count(*) FROM ("+rows+limitClause(limit+1)+") AS few", s.where.args, []any{&n}, nil)
 	return min(n, limit), n <= limit, err
@@ -124,19 +129,20 @@ func (r *Reader) details(ctx context.Context, s *selection, selected string) (gr
 		(SELECT CAST(coalesce(sum(attempts), 0) AS BIGINT) FROM pods WHERE run_uid = runs.uid),
 		(SELECT exit_code FROM pods WHERE run_uid = runs.uid AND (exit_code = 0) = (outcome = 'succeeded')
 			ORDER BY severity DESC, pods.finished DESC LIMIT 1),
-		` + added + ` FROM (` + selected + ") AS selected CROSS JOIN runs WHERE runs.id = selected.id ORDER BY started DESC, runs.id DESC"
+		` + added + ` FROM (` + selected + ") AS selected CROSS JOIN runs WHERE runs.id = selected.id" + s.filter.Order.clause(false)
 	var g Group
-	var created, end, scheduled int64
+	var created, start, end, scheduled int64
 	var stored *string
 	var undiagnosed []int
 	err = r.eachRow(ctx, query, s.where.args, []any{
 		&g.Count, &total, &g.Cursor.ID, &g.UID, &g.Kind, &g.Namespace, &g.Name, &g.OwnerKind, &g.OwnerName, &g.Outcome, &g.Reason, &g.Message,
-		&g.Progress, &created, &g.Cursor.Start, &end, &g.Deleted, &g.Attempts, &g.ExitCode, &scheduled, &stored, &g.DiscardedWrites, &g.LostLogs,
+		&g.Progress, &created, &start, &end, &g.Deleted, &g.Attempts, &g.ExitCode, &scheduled, &stored, &g.DiscardedWrites, &g.LostLogs,
 	}, func() error {
 		run := g
-		run.Created, run.Start, run.End = time.Unix(created, 0), time.Unix(g.Cursor.Start, 0), time.Unix(end, 0)
+		run.Created, run.Start, run.End = storedTime(created), storedTime(start), storedTime(end)
+		run.Cursor.Start = s.filter.Order.Key(time.Unix(start, 0), time.Unix(end, 0))
 		if scheduled != 0 {
-			run.Scheduled = time.Unix(scheduled, 0)
+			run.Scheduled = storedTime(scheduled)
 		}
 		var d *diagnosis.Diagnosis
 		if run.Outcome == Failed && (stored == nil || json.Unmarshal([]byte(*stored), &d) != nil) {

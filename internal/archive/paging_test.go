@@ -12,6 +12,7 @@ import (
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
+	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
 
 	. "github.com/drover-dev/drover/internal/archive"
@@ -30,6 +31,7 @@ func TestPagesAndCountsMatchAPlainFilter(t *testing.T) {
 		random := rand.New(rand.NewPCG(1, 2))
 		pick := func(values ...string) string { return values[random.IntN(len(values))] }
 		var objects []runtime.Object
+		labelsOf := map[string]labels.Set{}
 		for i := range 240 {
 			owner := pick("report", "sync.v2", "sync.v2")
 			if i < 60 {
@@ -38,20 +40,21 @@ func TestPagesAndCountsMatchAPlainFilter(t *testing.T) {
 			job := newJob(fmt.Sprint(owner, "-", i), owner, i/3+random.IntN(5), batchv1.JobConditionType(pick("Complete", "Complete", "Failed")))
 			job.Namespace = pick("a", "a", "a", "b", "c", "d", "e", "f")
 			job.Status.Conditions[0].LastTransitionTime.Time = job.CreationTimestamp.Add(time.Duration(random.IntN(30)) * time.Second)
-			objects = append(objects, job)
+			job.Labels = map[string]string{"app": owner, pick("tier", "example.com/tier"): pick("a", "A", "", "a_b")}
+			objects, labelsOf[job.Name] = append(objects, job), job.Labels
 		}
 		f.put(time.Time{}, objects...)
 		f.put(at(200).Time, objects[:220]...)
 		must(t, f.w.Expire(t.Context(), at(8).Time))
 		all, err := f.Runs(t.Context(), Filter{})
 		must(t, err)
-		slices.SortFunc(all, func(a, b Run) int { return cmp.Or(b.Start.Compare(a.Start), cmp.Compare(b.Cursor.ID, a.Cursor.ID)) })
 
-		for range 40 {
+		for range 100 {
 			f.SetScanLimit([]int{20, 20, 60, 1000}[random.IntN(4)])
 			filter := Filter{
 				Search: pick("", "", "", "sync", "retired", "-17", "v2-2", "9", "77", "e", "Z", "zq"), Outcome: Outcome(pick("", "", "failed", "succeeded")),
-				DeletedOnly: random.IntN(2) == 0,
+				DeletedOnly: random.IntN(2) == 0, Order: ParseOrder(pick("newest", "oldest", "longest", "shortest")),
+				Labels: pick("", "", "", "app=retired", "tier=A", "tier!=a", "!tier,app in (report,none)", "example.com/tier=", "!app"),
 			}
 			switch random.IntN(5) {
 			case 0:
@@ -64,10 +67,18 @@ func TestPagesAndCountsMatchAPlainFilter(t *testing.T) {
 			if random.IntN(2) == 0 {
 				filter.Since = at(random.IntN(90)).Time
 			}
+			selector, err := labels.Parse(filter.Labels)
+			must(t, err)
+			slices.SortFunc(all, func(a, b Run) int {
+				if !filter.Order.Ascending() {
+					a, b = b, a
+				}
+				return cmp.Or(cmp.Compare(filter.Order.Key(a.Start, a.End), filter.Order.Key(b.Start, b.End)), cmp.Compare(a.Cursor.ID, b.Cursor.ID))
+			})
 			var want, got []string
 			counts, series := map[Outcome]int{}, map[string]bool{}
 			for _, run := range all {
-				if matches(filter, run) {
+				if matches(filter, run) && selector.Matches(labelsOf[run.Name]) {
 					want, series[run.Namespace+run.OwnerName] = append(want, run.Name), true
 					counts[run.Outcome]++
 				}

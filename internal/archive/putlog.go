@@ -49,6 +49,7 @@ const putChunk = `INSERT INTO logs (pod_uid, run_uid, container, attempt, chunk,
 // PutCaptured stores a log, unless a better one is stored. It also stores the pod if that is missing, because a container can exit long
 // before its pod finishes.
 func (t *Tx) PutCaptured(pod *corev1.Pod, log Log) error {
+	t.subject = pod
 	if changed, err := t.putChunk(pod.UID, 0, log); err != nil || changed > 0 {
 		return err
 	}
@@ -63,7 +64,8 @@ func (t *Tx) putChunk(pod types.UID, chunk int, log Log) (changed int64, err err
 	if log.Data == nil {
 		log.Data = []byte{} // not NULL
 	}
-	return t.exec(putChunk, pod, log.Container, log.Attempt, chunk, int64(failedLogBonus.Seconds()), len(log.Data), log.Data, log.State, log.Note, log.Extends)
+	return t.exec(putChunk, pod, boundKey(log.Container), log.Attempt, chunk, int64(failedLogBonus.Seconds()),
+		len(log.Data), log.Data, log.State, clip(log.Note, maxMessage), log.Extends)
 }
 
 // PutLog stores the records of one attempt of a container, unless they are stored already. The pod must have been Put.

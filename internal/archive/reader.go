@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -34,6 +35,8 @@ type pool struct {
 	mu      sync.Mutex
 	db      *sql.DB
 	current bool // the schema has been seen at schemaVersion
+
+	extended atomic.Bool // it has been seen with all additions
 }
 
 // NewReader returns a reader that connects on first use.
@@ -72,6 +75,23 @@ func (p *pool) open(ctx context.Context) (db *sql.DB, version int, err error) {
 	defer p.mu.Unlock()
 	p.current = version == schemaVersion
 	return db, version, nil
+}
+
+// hasAdditions reports false until a recorder of this release has opened the archive.
+func (p *pool) hasAdditions(ctx context.Context) (bool, error) {
+	if p.extended.Load() {
+		return true, nil
+	}
+	db, version, err := p.open(ctx)
+	if version < schemaVersion {
+		return false, err
+	}
+	applied, err := p.store.additions(ctx, db)
+	if err != nil {
+		return false, fmt.Errorf("reading the run archive: %w", p.store.classify(err))
+	}
+	p.extended.Store(applied >= len(p.store.Dialect.Additions))
+	return p.extended.Load(), nil
 }
 
 // rowReader is eachRow for a Reader or a Tx.

@@ -44,15 +44,18 @@ type selection struct {
 	filter    Filter
 	scanLimit int
 	legacy    bool // schema version 1, which has no buckets
+	labels    []LabelTerm
 
 	buckets []bucket
 	runs    int  // in buckets
 	all     bool // every bucket is selected
 	where   conditions
+	bounds  string // the part of where that limits the range of an index in the filter's order
 
 	index string // that narrows the runs to few; see byKey
 	byID  bool   // where names few rows by a unique key
 	dense bool   // the search matches so many runs that a page fills quickly
+	sorts bool   // a page is found by reading and sorting all matches
 }
 
 // selectRuns returns nil if no run can match, and on errors.
@@ -61,7 +64,19 @@ func (r *Reader) selectRuns(ctx context.Context, f Filter) (*selection, error) {
 	if s == nil || s.legacy {
 		return s, err
 	}
+	if f.Order.byDuration() {
+		extended, err := r.hasAdditions(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if s.sorts = !extended; s.sorts {
+			return s, nil
+		}
+	}
 	if err := s.planSearch(r.rows(ctx)); err != nil {
+		return nil, err
+	}
+	if err := s.planPeriod(r.rows(ctx)); err != nil {
 		return nil, err
 	}
 	return s, nil
@@ -70,7 +85,7 @@ func (r *Reader) selectRuns(ctx context.Context, f Filter) (*selection, error) {
 // selectPeriod is selectRuns for a query that reads every match. Within a period, comparing the names costs no more than the same query
 // without a search, whereas the trigram index covers all of history.
 func (r *Reader) selectPeriod(ctx context.Context, f Filter) (*selection, error) {
-	if f.Since.IsZero() {
+	if f.Order = Newest; f.Since.IsZero() {
 		return r.selectRuns(ctx, f)
 	}
 	return r.selectBuckets(ctx, f)
@@ -83,7 +98,17 @@ func (r *Reader) selectBuckets(ctx context.Context, f Filter) (*selection, error
 		return nil, err
 	}
 	s := &selection{Dialect: r.store.Dialect, filter: f, scanLimit: r.scanLimit, legacy: version < schemaVersion}
+	if !f.Order.IsValid() {
+		return nil, fmt.Errorf("%w: the order %q is unknown", ErrUnsupported, f.Order)
+	}
+	if s.labels, err = ParseLabels(f.Labels); err == nil && len(s.labels) > 0 {
+		err = r.requireCaughtUp(ctx, runsBehind)
+	}
+	if err != nil {
+		return nil, err
+	}
 	s.addRunConditions()
+	s.addLabelConditions()
 	if s.legacy {
 		s.addLegacyConditions(r.scopesOf(f))
 		return s, nil
@@ -114,12 +139,20 @@ func (s *selection) addRunConditions() {
 	if !f.Since.IsZero() {
 		c.add("finished >= %d", f.Since.Unix())
 	}
+	var bounds conditions
 	if !f.Until.IsZero() {
-		c.add("started < %d", f.Until.Unix())
+		if c.add("started < %d", f.Until.Unix()); !f.Order.byDuration() {
+			bounds.add("started < %d", f.Until.Unix())
+		}
 	}
 	if f.After != (Cursor{}) {
-		c.add("(started, id) < (%d, %d)", f.After.Start, f.After.ID)
+		f.Order.addAfter(c, f.After)
+		f.Order.addAfter(&bounds, f.After)
 	}
+	if f.Order == Oldest && !f.Since.IsZero() { // only for a sample, which may miss the runs that started earlier
+		bounds.add("started >= %d", f.Since.Unix())
+	}
+	s.bounds = bounds.text
 	if f.DeletedOnly {
 		c.add("deleted = 1")
 	}
@@ -176,60 +209,6 @@ func (s *selection) readBuckets(read rowReader, scopes []scope) error {
 			}
 			return nil
 		})
-}
-
-// planSearch avoids comparing every name. If the latest runs often match, a page needs few comparisons. Otherwise the trigram index
-// supplies candidates. If it has too many, the text was common in the past, and the scan starts there.
-func (s *selection) planSearch(read rowReader) error {
-	denseMatches, maxCandidates := max(1, s.scanLimit/400), s.scanLimit/4
-	text := s.filter.Search
-	if text == "" || s.byKey() || s.runs <= s.scanLimit {
-		return nil
-	}
-	var candidates []int64
-	if strings.Trim(text, "abcdefghijklmnopqrstuvwxyz0123456789-.") == "" { // no name has other characters
-		var matches int
-		sample := fmt.Sprintf(`SELECT count(*) FROM (SELECT 1 FROM (SELECT * FROM runs ORDER BY id DESC LIMIT %d) AS runs WHERE %s LIMIT %d) AS few`,
-			maxCandidates, s.predicate(), denseMatches)
-		if err := read(sample, s.where.args, []any{&matches}, nil); err != nil || matches == denseMatches {
-			s.dense = true
-			return err
-		}
-		var id int64
-		err := read(s.NameSearch(trigrams(text), len(text) < 3)+" ORDER BY 1 DESC"+limitClause(maxCandidates), nil, []any{&id}, func() error {
-			candidates = append(candidates, id)
-			return nil
-		})
-		if err != nil {
-			return err
-		}
-		if len(candidates) == maxCandidates {
-			return s.skipLaterRuns(read, candidates)
-		}
-	}
-	s.where.add("id %s", s.in(candidates))
-	s.byID = true
-	return nil
-}
-
-// skipLaterRuns bounds the start time of all matches, given the candidates with the highest IDs in descending order.
-func (s *selection) skipLaterRuns(read rowReader, candidates []int64) error {
-	highest := fmt.Sprintf("SELECT coalesce(max(id + 0), %d) FROM runs WHERE id %s AND %s",
-		candidates[len(candidates)-1], s.in(candidates), s.predicate())
-	var latest int64
-	err := read("SELECT coalesce(max(latest_start), 0) FROM id_ranges WHERE first_id <= ("+highest+")", s.where.args, []any{&latest}, nil)
-	s.where.add("started <= %d", latest)
-	s.dense = true
-	return err
-}
-
-// trigrams returns the substrings of three characters, or text itself if it is shorter.
-func trigrams(text string) (all []string) {
-	text = text[:min(len(text), 253)] // the longest name
-	for i := range max(1, len(text)-2) {
-		all = append(all, text[i:min(i+3, len(text))])
-	}
-	return all
 }
 
 // byKey reports whether an index other than those on buckets and start times leads to the runs.
@@ -293,29 +272,32 @@ func (s *selection) from() string {
 	return " FROM " + s.table(s.index) + " WHERE " + s.predicate()
 }
 
-// fromLatest is like from, for reading only the latest runs.
-func (s *selection) fromLatest() string {
-	if s.byKey() || !s.legacy && s.runs <= s.scanLimit {
+// fromFirst is like from, for reading only the first runs in the filter's order.
+func (s *selection) fromFirst() string {
+	if s.byKey() || s.legacy && s.filter.Order.byDuration() || !s.legacy && s.runs <= s.scanLimit {
 		return s.from()
 	}
-	return " FROM " + s.table("runs_by_start") + " WHERE " + s.predicate()
+	index, _ := s.filter.Order.indexes()
+	return " FROM " + s.table(index) + " WHERE " + s.predicate()
 }
 
-const latestFirst = " ORDER BY started DESC, id DESC"
-
-// latest returns the query for the IDs of the latest runs (0: all).
-func (s *selection) latest(limit int) string {
-	if s.byID { // the sum keeps the planner from choosing runs_by_start
-		return "SELECT id" + s.from() + " ORDER BY started + 0 DESC, id DESC" + limitClause(limit)
+// page returns the query for the IDs of the first runs in the filter's order (0: all).
+func (s *selection) page(limit int) string {
+	order := s.filter.Order
+	if s.byID || s.sorts {
+		return "SELECT id" + s.from() + order.clause(false) + limitClause(limit)
 	}
-	if !s.byBucket() || s.all || s.dense || s.runs <= s.scanLimit || limit <= 0 || limit > maxMergedPage {
-		return "SELECT id" + s.fromLatest() + latestFirst + limitClause(limit)
+	first := order.clause(true) + limitClause(limit)
+	// With Since, one long run in any bucket would widen the scan of all buckets.
+	unfiltered := s.all && s.filter.Since.IsZero()
+	if !s.byBucket() || unfiltered || s.dense || s.runs <= s.scanLimit || limit <= 0 || limit > maxMergedPage {
+		return "SELECT id" + s.fromFirst() + first
 	}
-	// The latest n runs are among the latest n of the n buckets with the latest runs.
-	ofBucket := "SELECT id FROM " + s.table("runs_by_bucket") + " WHERE " + s.inBucket() + latestFirst
-	buckets := "SELECT b.* FROM " + s.bucketTable() + " CROSS JOIN runs WHERE id = (" + ofBucket + " LIMIT 1)" + latestFirst + limitClause(limit)
-	return "SELECT id FROM (" + buckets + ") AS b CROSS JOIN runs WHERE id " + fmt.Sprintf(s.InSubquery, ofBucket+limitClause(limit)) +
-		latestFirst + limitClause(limit)
+	// The first n runs are among the first n of the n buckets with the first runs.
+	_, index := order.indexes()
+	ofBucket := "SELECT id FROM " + s.table(index) + " WHERE " + s.inBucket() + order.clause(true)
+	buckets := "SELECT b.* FROM " + s.bucketTable() + " CROSS JOIN runs WHERE id = (" + ofBucket + " LIMIT 1)" + first
+	return "SELECT id FROM (" + buckets + ") AS b CROSS JOIN runs WHERE id " + fmt.Sprintf(s.InSubquery, ofBucket+limitClause(limit)) + first
 }
 
 // counted returns the number of selected runs by outcome, or false if the counters of the buckets do not determine it.

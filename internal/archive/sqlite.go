@@ -3,6 +3,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -79,6 +80,8 @@ var sqliteDialect = &Dialect{
 	Migration: func(version int) string {
 		return fmt.Sprintf("%s; PRAGMA user_version = %d", sqliteMigrations[version], version+1)
 	},
+	Additions: sqliteAdditions,
+	HasTable:  "SELECT count(*) FROM sqlite_schema WHERE name = $1",
 	Classify: func(err error) error {
 		var code int
 		if e, ok := errors.AsType[*sqlite.Error](err); ok {
@@ -89,6 +92,8 @@ var sqliteDialect = &Dialect{
 			return ErrDamaged
 		case primary == sqlite3.SQLITE_FULL, code == sqlite3.SQLITE_IOERR_SHMSIZE, errors.Is(err, syscall.ENOSPC):
 			return ErrFull
+		case primary == sqlite3.SQLITE_CONSTRAINT, primary == sqlite3.SQLITE_TOOBIG, primary == sqlite3.SQLITE_MISMATCH:
+			return ErrRejected
 		}
 		return nil
 	},
@@ -104,6 +109,18 @@ var sqliteDialect = &Dialect{
 			match += "*"
 		}
 		return "SELECT rowid FROM run_names WHERE run_names MATCH '" + match + "'"
+	},
+	LabelSearch: func(terms []LabelTerm) string {
+		var required, excluded []string
+		for _, term := range terms {
+			if anyOf := `("` + strings.Join(term.Words, `" OR "`) + `")`; term.Negated {
+				excluded = append(excluded, " NOT "+anyOf)
+			} else {
+				required = append(required, anyOf)
+			}
+		}
+		match := "(" + cmp.Or(strings.Join(required, " AND "), `"="`) + ")" + strings.Join(excluded, "")
+		return "SELECT rowid FROM run_labels WHERE run_labels MATCH '" + match + "'"
 	},
 	Size: "SELECT (page_count - freelist_count) * page_size FROM pragma_page_count, pragma_freelist_count, pragma_page_size",
 }

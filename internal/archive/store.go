@@ -19,8 +19,10 @@ type Store struct {
 	DataDir string
 	// Open returns a connection pool, or nil for reading if the database does not exist. A pool for writing may fail with ErrLocked
 	// whenever it connects.
-	Open    func(ctx context.Context, write bool) (*sql.DB, error)
-	Dialect *Dialect
+	Open func(ctx context.Context, write bool) (*sql.DB, error)
+	// OpenUnelected returns a pool for writing that takes no part in the election. It is nil if that is also true of Open.
+	OpenUnelected func() *sql.DB
+	Dialect       *Dialect
 }
 
 // Dialect holds what differs between databases. All other statements are shared, and use $1 for parameters.
@@ -29,7 +31,15 @@ type Dialect struct {
 	Version func(ctx context.Context, db *sql.DB) (int, error)
 	// Migration returns the statements that take the schema from version to version+1, and record that.
 	Migration func(version int) string
-	// Classify returns ErrDamaged, ErrFull or nil for an error of the driver.
+	// Additions extend the latest version in ways that earlier releases tolerate. See sqliteAdditions.
+	Additions []string
+	// HasTable is the query for whether the table $1 exists.
+	HasTable string
+	// Replicated is true if a failover can replace the database with a copy that lacks its last commits.
+	Replicated bool
+	// Snapshot is the statement, if one is needed, that makes a transaction read one state for as long as it takes.
+	Snapshot string
+	// Classify returns ErrDamaged, ErrFull, ErrRejected or nil for an error of the driver.
 	Classify func(error) error
 	// DamageAdvice tells the user how to recover from ErrDamaged.
 	DamageAdvice string
@@ -45,6 +55,8 @@ type Dialect struct {
 	// NameSearch returns the query for the IDs of the runs whose names have all the given trigrams, or a trigram with the one given
 	// prefix. They consist of lower-case letters, digits, "-" and ".".
 	NameSearch func(trigrams []string, prefix bool) string
+	// LabelSearch returns the query for the IDs of the runs that satisfy all terms.
+	LabelSearch func(terms []LabelTerm) string
 	// Size is the query for the bytes in use.
 	Size string
 }
@@ -58,9 +70,18 @@ func (s *Store) version(ctx context.Context, db *sql.DB) (int, error) {
 	return version, err
 }
 
-// classify adds ErrDamaged or ErrFull to an error that means so, and returns other errors unchanged.
+// additions returns how many of Dialect.Additions the schema has. That can be more than this release knows.
+func (s *Store) additions(ctx context.Context, db querier) (applied int, err error) {
+	var exists bool
+	if err = eachRow(ctx, db, s.Dialect.HasTable, []any{"additions"}, []any{&exists}, nil); err == nil && exists {
+		err = eachRow(ctx, db, "SELECT applied FROM additions", nil, []any{&applied}, nil)
+	}
+	return applied, err
+}
+
+// classify adds ErrDamaged, ErrFull or ErrRejected to an error that means so, and returns other errors unchanged.
 func (s *Store) classify(err error) error {
-	if err == nil || errors.Is(err, ErrDamaged) || errors.Is(err, ErrFull) {
+	if err == nil || errors.Is(err, ErrDamaged) || errors.Is(err, ErrFull) || errors.Is(err, ErrRejected) {
 		return err
 	}
 	switch class := s.Dialect.Classify(err); {

@@ -245,3 +245,21 @@ func TestDatabasePasswordIsNotDisclosed(t *testing.T) {
 		t.Errorf("error %v, name %s", err, store.Name)
 	}
 }
+
+func TestSecondSchemaOnTheSearchPathIsNeverUsed(t *testing.T) {
+	schemaOf := func(url string) string { return url[strings.LastIndex(url, "=")+1:] }
+	firstURL, secondURL := server.Get(t).NewSchema(t), server.Get(t).NewSchema(t)
+	open := func(url string) *Store {
+		store, err := postgres.New(url)
+		must(t, err)
+		return store
+	}
+	newFixture(t, open(firstURL)).putRuns("ns", 0, 1, 0)
+	if names := newFixture(t, open(secondURL+","+schemaOf(firstURL))).names(Filter{}); names != "" {
+		t.Errorf("the second archive has %s", names)
+	}
+	_, err := open(secondURL + "typo," + schemaOf(firstURL)).OpenWriter(t.Context())
+	if !strings.Contains(fmt.Sprint(err), "does not exist") {
+		t.Errorf("with a missing schema: %v", err)
+	}
+}

@@ -9,12 +9,17 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
+	"k8s.io/client-go/kubernetes"
+	"k8s.io/client-go/rest"
+	"k8s.io/utils/clock"
 
 	"github.com/drover-dev/drover/internal/cli/action"
 	"github.com/drover-dev/drover/internal/cli/cmdutil"
+	"github.com/drover-dev/drover/internal/kubeclient/readcache"
 	"github.com/drover-dev/drover/internal/query"
 	"github.com/drover-dev/drover/internal/web"
 )
@@ -79,6 +84,20 @@ func (d Dashboard) Serve(ctx context.Context, listener net.Listener, ready func(
 		return err
 	}
 	defer source.Close()
+	reads, err := readcache.New(cluster.Config, clock.RealClock{})
+	if err != nil {
+		return err
+	}
+	cached := rest.CopyConfig(cluster.Config)
+	cached.Wrap(reads.Wrap)
+	if source.Client, err = cmdutil.NewFactoryForConfig(cached, cluster.DataDir).Kubernetes(); err != nil {
+		return err
+	}
+	ctx, stop := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer stop()
+	running.Go(func() { reads.Run(ctx) })
 	index, err := query.NewIndex(ctx, source, cluster.Namespace)
 	if err != nil {
 		return err
@@ -86,14 +105,17 @@ func (d Dashboard) Serve(ctx context.Context, listener net.Listener, ready func(
 	defer index.Stop()
 
 	cfg := web.Config{Source: index, Token: d.Token, Cluster: cluster.Config.Host}
-	cfg.Ping = func(ctx context.Context) error { return d.ping(ctx, pingTimeout) }
+	cfg.Ping = func(ctx context.Context) error { return ping(ctx, source.Client, pingTimeout) }
 	if cluster.DataDir != "" {
 		cfg.Cluster = "Standalone cluster"
 	}
 	if runner := (action.Runner{Factory: d.Factory}); !d.ReadOnly {
 		cfg.Act, cfg.Backfill = runner.Act, runner.Backfill
 	}
-	server := &http.Server{Handler: web.SelfAccess(source.Client, web.NewHandler(cfg)), ReadHeaderTimeout: 10 * time.Second}
+	server := &http.Server{
+		Handler: web.SelfAccess(source.Client, web.NewHandler(cfg)), ReadHeaderTimeout: 10 * time.Second,
+		BaseContext: func(net.Listener) context.Context { return readcache.Allow(context.WithoutCancel(ctx)) }, // actions use d.Factory
+	}
 	defer context.AfterFunc(ctx, func() { _ = server.Close() })()
 	ready()
 	if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
@@ -107,5 +129,9 @@ func (d Dashboard) ping(ctx context.Context, timeout time.Duration) error {
 	if err != nil {
 		return err
 	}
+	return ping(ctx, client, timeout)
+}
+
+func ping(ctx context.Context, client kubernetes.Interface, timeout time.Duration) error {
 	return client.Discovery().RESTClient().Get().AbsPath("/version").Timeout(timeout).Do(ctx).Error()
 }

@@ -27,9 +27,12 @@ type Filter struct {
 	ByShownState bool
 	// Since selects the runs that finished at or after that time, and all unfinished ones. Until selects those that started before it.
 	Since, Until time.Time
+	// Labels is a label selector for Index.Runs and Source.Deleted. Matches ignores it.
+	Labels string
 
-	Sort          Order  // of Schedules
-	Cursor        string // a RunList.Next; Offset then counts from there
+	RunOrder      archive.Order // of Index.Runs and Source.Deleted
+	Sort          Order         // of Schedules
+	Cursor        string        // a RunList.Next; Offset then counts from there
 	Offset, Limit int
 }
 
@@ -78,7 +81,7 @@ func (f Filter) namespaceMatcher() func(string) bool {
 func (f Filter) deletedRuns() archive.Filter {
 	filter := archive.Filter{
 		Namespace: f.Namespace, Namespaces: archive.Named(f.Namespaces), Search: f.Search, Outcome: archive.Outcome(f.State),
-		Since: f.Since, Until: f.Until, DeletedOnly: true,
+		Since: f.Since, Until: f.Until, DeletedOnly: true, Labels: f.Labels, Order: f.RunOrder,
 	}
 	for i := range filter.Namespaces {
 		if n := &filter.Namespaces[i]; len(f.HiddenKinds[n.Name]) > 0 {

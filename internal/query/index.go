@@ -167,8 +167,10 @@ func (ix *Index) toEntry(kind *workload.Kind, object any) any {
 		return object // already converted
 	}
 	e := &entry{
-		ObjectMeta: metav1.ObjectMeta{Namespace: o.GetNamespace(), Name: o.GetName(), ResourceVersion: o.GetResourceVersion()},
-		run:        liveRun(kind, o),
+		ObjectMeta: metav1.ObjectMeta{
+			Namespace: o.GetNamespace(), Name: o.GetName(), ResourceVersion: o.GetResourceVersion(), Labels: o.GetLabels(),
+		},
+		run: liveRun(kind, o),
 	}
 	if e.run.End.IsZero() && e.run.Owner == nil && selectsTargets(o) {
 		e.notify = notifyAnnotations(o)

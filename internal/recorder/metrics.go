@@ -27,6 +27,15 @@ var (
 	sizeBytes = metrics.NewGauge(&metrics.GaugeOpts{
 		Name: "drover_archive_size_bytes", Help: "Size of the archive, as compared with --archive-max-size",
 	})
+	namespaceBytes = metrics.NewGaugeVec(&metrics.GaugeOpts{
+		Name: "drover_archive_namespace_bytes", Help: "Estimated size of a namespace's runs or logs in the archive",
+	}, []string{"namespace", "type"})
+	evicted = metrics.NewCounterVec(&metrics.CounterOpts{
+		Name: "drover_archive_removed_total", Help: "Runs, and pods' logs, that were removed because of --archive-max-size",
+	}, []string{"type"})
+	setAside = metrics.NewCounter(&metrics.CounterOpts{
+		Name: "drover_archive_set_aside_total", Help: "Runs, pods and logs that the database rejected, and that are missing from the archive",
+	})
 	gaps = metrics.NewCounter(&metrics.CounterOpts{
 		Name: "drover_archive_gaps_total", Help: "Watches that could not resume, so that deleted runs may be missing",
 	})
@@ -44,7 +53,9 @@ var (
 // RegisterMetrics adds the recorder's metrics to the legacy registry.
 func RegisterMetrics() {
 	registerOnce.Do(func() {
-		legacyregistry.MustRegister(elected, failing, writeErrors, queued, sizeBytes, gaps, capturedLogs)
+		legacyregistry.MustRegister(elected, failing, writeErrors, queued, sizeBytes, namespaceBytes, evicted, setAside, gaps, capturedLogs)
+		evicted.WithLabelValues("runs")
+		evicted.WithLabelValues("logs")
 		for _, c := range causes {
 			failing.WithLabelValues(c.label)
 		}

@@ -79,6 +79,9 @@ func (r *Recorder) Run(ctx context.Context) error {
 		err := withoutPanic(func() error { return r.recordIfElected(ctx) })
 		if errors.Is(err, archive.ErrLocked) {
 			r.setRole(standby)
+		} else if errors.Is(err, archive.ErrRewound) {
+			r.log.Warn("Run archive lacks the recorder's last commit; resuming from the position that the database has")
+			r.setRole(starting)
 		} else if ctx.Err() == nil {
 			r.setRole(starting)
 			r.Report("opening the archive", err)
@@ -88,7 +91,8 @@ func (r *Recorder) Run(ctx context.Context) error {
 	return nil
 }
 
-// recordIfElected returns archive.ErrLocked if another process is, or becomes, the recorder.
+// recordIfElected returns archive.ErrLocked if another process is, or becomes, the recorder, and archive.ErrRewound if the source must
+// start again from the stored position.
 func (r *Recorder) recordIfElected(ctx context.Context) error {
 	if dir := r.cfg.Store.DataDir; dir != "" {
 		if err := r.lockDataDir(dir); err != nil {
@@ -104,29 +108,72 @@ func (r *Recorder) recordIfElected(ctx context.Context) error {
 	defer func() { _ = reader.Close() }()
 	r.setRole(recording)
 
+	left, err := r.record(ctx, w, reader)
+
+	// At shutdown, the changes that are left get flushTimeout. Otherwise they get as long as it takes.
+	flush, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(flushTimeout, cancel) })()
+	if !isDeposed(err) {
+		left, err = r.writeAll(flush, w, left)
+	}
+	if isDeposed(err) {
+		r.handOver(flush, left)
+	}
+	return err
+}
+
+// record runs the source until ctx is canceled or the recorder is deposed. It returns the changes that are not written, and the cause.
+func (r *Recorder) record(ctx context.Context, w *archive.Writer, reader *archive.Reader) (left []change, _ error) {
 	ctx, resign := context.WithCancelCause(ctx)
 	defer resign(nil)
 	sink := newSink(r.Tasks, r.cfg.Retention, w, reader)
 	var tasks sync.WaitGroup
-	committing, fed := context.WithCancelCause(context.WithoutCancel(ctx)) // the source can still send while it stops
+	committing, fed := context.WithCancel(context.WithoutCancel(ctx)) // the source can still send while it stops
 	tasks.Go(func() {
+		defer fed()
 		r.source.Feed(ctx, sink)
 		<-ctx.Done()
-		fed(context.Cause(ctx))
 	})
-	tasks.Go(func() { sink.commit(committing) })
-	tasks.Go(func() { r.Every(ctx, PruneInterval, "pruning", func() error { return r.prune(ctx, w) }) })
+	tasks.Go(func() { left = sink.commit(committing) })
+	tasks.Go(func() {
+		defer namespaceBytes.Reset() // only the recorder reports it
+		limits := limiter{Config: r.cfg, writer: w, reader: reader}
+		r.Every(ctx, PruneInterval, "pruning", func() error { return limits.prune(ctx) })
+	})
 	tasks.Go(func() {
 		r.Every(ctx, heartbeatInterval, "connecting to the database", func() error {
 			err := heartbeat(ctx, w, reader)
-			if errors.Is(err, archive.ErrLocked) { // the new recorder reads the queued events again
+			if isDeposed(err) {
 				resign(err)
 			}
 			return err
 		})
 	})
 	tasks.Wait()
-	return context.Cause(ctx)
+	return left, context.Cause(ctx)
+}
+
+func isDeposed(err error) bool {
+	return errors.Is(err, archive.ErrLocked) || errors.Is(err, archive.ErrRewound)
+}
+
+// handOver writes the changes of a deposed recorder as a guest. The next recorder reads the events again if the API server still has
+// them, but it cannot read the log of a pod that was deleted during an outage.
+func (r *Recorder) handOver(ctx context.Context, left []change) {
+	if len(left) == 0 {
+		return
+	}
+	r.setRole(starting)
+	r.Retry(ctx, "handing over runs and logs", func() error {
+		w, err := r.cfg.Store.OpenGuest(ctx)
+		if err != nil {
+			return err
+		}
+		defer func() { _ = w.Close() }() // every transaction is over
+		left, err = r.writeAll(ctx, w, left)
+		return err
+	})
 }
 
 // heartbeat keeps the writer's connection open, or opens it again. The reader notices an outage sooner, because the writer may be busy.
@@ -138,18 +185,12 @@ func heartbeat(ctx context.Context, w *archive.Writer, reader *archive.Reader) e
 	}
 	ctx, cancel = context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
+	if err := w.Verify(ctx); err != nil {
+		return err
+	}
 	size, err := w.Size(ctx)
 	if err == nil {
 		sizeBytes.Set(float64(size))
 	}
 	return err
-}
-
-func (r *Recorder) prune(ctx context.Context, w *archive.Writer) error {
-	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
-	defer cancel()
-	if err := w.Expire(ctx, time.Now().Add(-r.cfg.Retention)); err != nil {
-		return err
-	}
-	return w.Shrink(ctx, r.cfg.MaxBytes)
 }

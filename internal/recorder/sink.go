@@ -4,7 +4,8 @@ package recorder
 
 import (
 	"context"
-	"errors"
+	"slices"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -33,6 +34,9 @@ type Sink struct {
 
 	queue    chan change
 	logBytes *semaphore.Weighted
+
+	mu   sync.Mutex
+	late []change // logs whose sender was canceled before the queue had room
 }
 
 type change struct {
@@ -48,9 +52,21 @@ func newSink(tasks *Tasks, retention time.Duration, w *archive.Writer, r *archiv
 }
 
 // Send queues a change that holds logBytes of logs. Changes are committed in order, and apply is called again if a transaction fails.
-// Send blocks while the queue is full, and fails only if ctx is canceled.
+// Send blocks while the queue is full, and fails only if ctx is canceled. Even then it keeps a change with logs, which may exist nowhere
+// else, so such a change must set no position.
 func (s *Sink) Send(ctx context.Context, logBytes int, apply func(*archive.Tx) error) error {
 	c := change{apply, min(int64(logBytes), queueLogBytes)}
+	err := s.enqueue(ctx, c)
+	if err != nil && logBytes > 0 {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.late = append(s.late, c)
+		return nil
+	}
+	return err
+}
+
+func (s *Sink) enqueue(ctx context.Context, c change) error {
 	if c.logBytes > 0 {
 		if err := s.logBytes.Acquire(ctx, c.logBytes); err != nil {
 			return err
@@ -68,8 +84,8 @@ func (s *Sink) Send(ctx context.Context, logBytes int, apply func(*archive.Tx) e
 	}
 }
 
-// commit writes the queue until ctx is canceled. The source reads again what is not written by then.
-func (s *Sink) commit(ctx context.Context) {
+// commit writes the queue until ctx is canceled, which must follow the last Send. It returns the changes that are left.
+func (s *Sink) commit(ctx context.Context) []change {
 	defer queued.Set(0)
 	var batch []change
 	for ctx.Err() == nil {
@@ -79,48 +95,64 @@ func (s *Sink) commit(ctx context.Context) {
 		case first := <-s.queue:
 			batch = append(batch, first)
 		}
-		s.Retry(ctx, "recording runs", func() error { return s.write(ctx, &batch) })
+		s.Retry(ctx, "recording runs", func() error {
+			batch = s.fill(batch, maxBatch)
+			if err := s.write(ctx, s.Writer, batch); err != nil {
+				return err
+			}
+			for _, c := range batch {
+				s.logBytes.Release(c.logBytes)
+			}
+			batch = nil
+			queued.Set(float64(len(s.queue)))
+			return nil
+		})
 		if len(s.queue) < maxBatch {
 			Pause(ctx, commitInterval)
 		}
 	}
-	if errors.Is(context.Cause(ctx), archive.ErrLocked) {
-		return
-	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), flushTimeout)
-	defer cancel()
-	for len(batch)+len(s.queue) > 0 {
-		if withoutPanic(func() error { return s.write(ctx, &batch) }) != nil {
-			return
-		}
-	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Concat(s.fill(batch, maxBatch+queueLength), s.late)
 }
 
-// write fills the batch from the queue, and empties it if the transaction succeeds.
-func (s *Sink) write(ctx context.Context, batch *[]change) error {
-	for range min(len(s.queue), maxBatch-len(*batch)) {
-		*batch = append(*batch, <-s.queue)
+// fill moves changes from the queue into a batch, up to a size.
+func (s *Sink) fill(batch []change, size int) []change {
+	for range min(len(s.queue), size-len(batch)) {
+		batch = append(batch, <-s.queue)
 	}
+	return batch
+}
+
+// writeAll returns the changes that it could not write.
+func (t *Tasks) writeAll(ctx context.Context, w *archive.Writer, changes []change) ([]change, error) {
+	for len(changes) > 0 {
+		n := min(len(changes), maxBatch)
+		if err := t.write(ctx, w, changes[:n]); err != nil {
+			return changes, err
+		}
+		changes = changes[n:]
+	}
+	return nil, nil
+}
+
+// write commits a batch, and reports the records in it that can never be stored.
+func (t *Tasks) write(ctx context.Context, w *archive.Writer, batch []change) error {
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
-	err := s.Writer.Update(ctx, func(tx *archive.Tx) error {
-		for _, c := range *batch {
-			if err := c.apply(tx); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
+	changes := make([]func(*archive.Tx) error, len(batch))
+	for i, c := range batch {
+		changes[i] = c.apply
+	}
+	rejected, err := w.UpdateEach(ctx, changes)
 	if err != nil {
 		writeErrors.Inc()
-		return err
 	}
-	for _, c := range *batch {
-		s.logBytes.Release(c.logBytes)
+	for _, record := range rejected {
+		setAside.Inc()
+		t.log.Error("Run archive set aside a record that it cannot store", "object", record.Namespace+"/"+record.Name, "err", record.Err)
 	}
-	*batch = nil
-	queued.Set(float64(len(s.queue)))
-	return nil
+	return err
 }
 
 // SendGap queues a gap, and reports it.

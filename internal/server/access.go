@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"sync"
 
@@ -23,6 +24,7 @@ import (
 	"github.com/drover-dev/drover/internal/archive"
 	"github.com/drover-dev/drover/internal/query/workload"
 	"github.com/drover-dev/drover/internal/server/auth"
+	"github.com/drover-dev/drover/internal/web"
 )
 
 // maxParallelReviews limits the concurrent SubjectAccessReviews of one request.
@@ -32,6 +34,8 @@ const maxParallelReviews = 25
 type access struct {
 	server   *Server
 	identity *auth.Identity
+	user     string // see userKey
+	isRepeat bool   // it may use recent decisions; see Server.servePoll
 
 	decisions  sync.Map // authorizationv1.ResourceAttributes to bool
 	namespaces func() ([]*corev1.Namespace, error)
@@ -42,10 +46,14 @@ type accessKey struct{}
 
 // newAccess checks the namespace that a request names, which may be "", even if it was denied a moment ago.
 func (s *Server) newAccess(ctx context.Context, identity *auth.Identity, named string) *access {
-	a := &access{server: s, identity: identity}
+	a := &access{server: s, identity: identity, user: userKey(identity)}
 	a.namespaces = sync.OnceValues(func() ([]*corev1.Namespace, error) { return a.findNamespaces(ctx, named) })
 	a.scope = sync.OnceValues(func() ([]archive.Namespace, error) { return a.findScope(ctx) })
 	return a
+}
+
+func (a *access) serve(w http.ResponseWriter, r *http.Request, next http.Handler) {
+	next.ServeHTTP(w, r.WithContext(web.WithAccess(context.WithValue(r.Context(), accessKey{}, a), a)))
 }
 
 // accessOf fails closed: a read that has lost its request's context is denied.
@@ -86,12 +94,19 @@ func (a *access) review(ctx context.Context, r authorizationv1.ResourceAttribute
 	if allowed, ok := a.decisions.Load(r); ok {
 		return allowed.(bool), nil
 	}
+	if a.isRepeat {
+		if allowed, ok := a.server.recent.Get(recentKey{a.user, r}); ok {
+			a.decisions.Store(r, allowed)
+			return allowed.(bool), nil
+		}
+	}
 	allowed, err := a.authorize(ctx, authorizer.AttributesRecord{
 		ResourceRequest: true, Verb: r.Verb, APIGroup: r.Group, APIVersion: cmp.Or(r.Version, "*"),
 		Resource: r.Resource, Subresource: r.Subresource, Namespace: r.Namespace, Name: r.Name,
 	})
 	if err == nil {
 		a.decisions.Store(r, allowed)
+		a.server.recent.Add(recentKey{a.user, r}, allowed, recentDecisionTTL)
 	}
 	return allowed, err
 }
@@ -133,8 +148,8 @@ func (a *access) findNamespaces(ctx context.Context, named string) ([]*corev1.Na
 	} else if everywhere {
 		return all, nil
 	}
-	denials := a.server.denials.of(a.identity)
-	candidates := denials.candidates(all, named)
+	denials := a.server.denials.of(a.user)
+	candidates := denials.candidates(all, named, !a.isRepeat)
 	var reviews errgroup.Group
 	reviews.SetLimit(maxParallelReviews)
 	for i, ns := range candidates {

@@ -3,6 +3,7 @@
 package server
 
 import (
+	"crypto/sha256"
 	"encoding/json"
 	"slices"
 	"sync"
@@ -34,13 +35,19 @@ func newDenialCache(minAge time.Duration, clock clock.PassiveClock) *denialCache
 	return &denialCache{minAge: minAge, clock: clock, users: lru.New(maxUsers)}
 }
 
-func (c *denialCache) of(u user.Info) *denials {
-	key, _ := json.Marshal([]any{u.GetName(), u.GetUID(), u.GetGroups(), u.GetExtra()}) // only strings
-	if d, ok := c.users.Get(string(key)); ok {
+// userKey identifies everything about a user that a decision can depend on. It is short, because a user can be in hundreds of groups.
+func userKey(u user.Info) string {
+	text, _ := json.Marshal([]any{u.GetName(), u.GetUID(), u.GetGroups(), u.GetExtra()}) // only strings
+	sum := sha256.Sum256(text)
+	return string(sum[:])
+}
+
+func (c *denialCache) of(key string) *denials {
+	if d, ok := c.users.Get(key); ok {
 		return d.(*denials)
 	}
 	d := &denials{cache: c, checked: map[types.UID]time.Time{}}
-	c.users.Add(string(key), d)
+	c.users.Add(key, d)
 	return d
 }
 
@@ -52,15 +59,16 @@ type denials struct {
 	checked map[types.UID]time.Time
 }
 
-// candidates returns the namespaces to review now, in the order of all. It forgets namespaces that no longer exist.
-func (d *denials) candidates(all []*corev1.Namespace, named string) []*corev1.Namespace {
+// candidates returns the namespaces to review now, in the order of all. Without recheck, they include no denial that is
+// younger than maxDenialAge. It forgets namespaces that no longer exist.
+func (d *denials) candidates(all []*corev1.Namespace, named string, recheck bool) []*corev1.Namespace {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	now, skipped := d.cache.clock.Now(), map[types.UID]time.Time{}
 	var due []types.UID
 	for _, ns := range all {
 		if at, denied := d.checked[ns.UID]; denied && ns.Name != named && now.Sub(at) < maxDenialAge {
-			if skipped[ns.UID] = at; now.Sub(at) >= d.cache.minAge {
+			if skipped[ns.UID] = at; recheck && now.Sub(at) >= d.cache.minAge {
 				due = append(due, ns.UID)
 			}
 		}

@@ -14,6 +14,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	utilcache "k8s.io/apimachinery/pkg/util/cache"
 	"k8s.io/apiserver/pkg/authentication/user"
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 	coreinformers "k8s.io/client-go/informers/core/v1"
@@ -44,6 +45,7 @@ func (f *fakeAuthorizer) Authorize(_ context.Context, a authorizer.Attributes) (
 func newServerWithNamespaces(n int, rbac *fakeAuthorizer, clock *clocktesting.FakeClock) *Server {
 	s := &Server{
 		authorizer: rbac, denials: newDenialCache(DefaultCacheTTL, clock), namespaces: coreinformers.NewNamespaceInformer(&fake.Clientset{}, 0, nil),
+		recent: utilcache.NewLRUExpireCacheWithClock(maxRecentDecisions, clock),
 	}
 	for i := range n {
 		name := fmt.Sprintf("ns-%03d", i)

@@ -14,6 +14,7 @@ import (
 	"k8s.io/component-base/metrics/legacyregistry"
 
 	"github.com/drover-dev/drover/internal/archive"
+	"github.com/drover-dev/drover/internal/kubeclient/readcache"
 	"github.com/drover-dev/drover/internal/query"
 	"github.com/drover-dev/drover/internal/server/auth"
 	"github.com/drover-dev/drover/internal/server/history"
@@ -118,9 +119,12 @@ func (s *Server) authenticated(next http.Handler) http.Handler {
 			s.authenticator.Reject(w, err)
 			return
 		}
-		a := s.newAccess(ctx, identity, r.URL.Query().Get("namespace"))
 		r.Body = http.MaxBytesReader(w, r.Body, maxBodyBytes)
-		next.ServeHTTP(w, r.WithContext(web.WithAccess(context.WithValue(ctx, accessKey{}, a), a)))
+		if isPoll(r) {
+			s.servePoll(w, r.WithContext(readcache.Allow(ctx)), identity, next)
+		} else {
+			s.newAccess(ctx, identity, r.URL.Query().Get("namespace")).serve(w, r.WithContext(ctx), next)
+		}
 	})
 }
 

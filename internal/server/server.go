@@ -19,6 +19,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	utilcache "k8s.io/apimachinery/pkg/util/cache"
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 	"k8s.io/apiserver/pkg/authorization/authorizerfactory"
@@ -29,6 +30,7 @@ import (
 	"k8s.io/utils/clock"
 
 	"github.com/drover-dev/drover/internal/archive"
+	"github.com/drover-dev/drover/internal/kubeclient/readcache"
 	"github.com/drover-dev/drover/internal/query"
 	"github.com/drover-dev/drover/internal/server/auth"
 )
@@ -72,6 +74,8 @@ type Server struct {
 	authenticator *auth.Authenticator
 	authorizer    authorizer.UnconditionalAuthorizer
 	denials       *denialCache
+	recent        *utilcache.LRUExpireCache // recentKey to bool; see Server.servePoll
+	reads         *readcache.Cache
 	namespaces    cache.SharedIndexInformer
 
 	ready   chan struct{}
@@ -83,11 +87,17 @@ func New(cfg Config) (_ *Server, err error) {
 	cfg.Cluster = rest.CopyConfig(cfg.Cluster)
 	cfg.Cluster.QPS = -1 // a shared limit would let one user delay the others
 	s := &Server{Config: cfg, denials: newDenialCache(cfg.CacheTTL, cfg.Clock), ready: make(chan struct{})}
-	if s.client, err = kubernetes.NewForConfig(cfg.Cluster); err != nil {
+	s.recent = utilcache.NewLRUExpireCacheWithClock(maxRecentDecisions, cfg.Clock)
+	if s.reads, err = readcache.New(cfg.Cluster, clock.RealClock{}); err != nil {
+		return nil, err
+	}
+	cached := rest.CopyConfig(cfg.Cluster)
+	cached.Wrap(s.reads.Wrap)
+	if s.client, err = kubernetes.NewForConfig(cached); err != nil {
 		return nil, err
 	}
 	s.source = &query.Source{Archive: guardedArchive{cfg.Archive}, Clock: cfg.Clock, Zone: time.UTC}
-	if s.source.Client, err = newGuardedClient(cfg.Cluster); err != nil {
+	if s.source.Client, err = newGuardedClient(cached); err != nil { // it checks the user before the cache is read
 		return nil, err
 	}
 	cfg.Auth.Reviews, cfg.Auth.CacheTTL, cfg.Auth.Clock, cfg.Auth.Log = s.client.AuthenticationV1(), cfg.CacheTTL, cfg.Clock, cfg.Log
@@ -110,6 +120,7 @@ func (s *Server) Run(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	running.Go(func() { s.namespaces.RunWithContext(ctx) })
+	running.Go(func() { s.reads.Run(ctx) })
 	wait.UntilWithContext(ctx, func(ctx context.Context) {
 		if err := s.serve(ctx); err != nil && ctx.Err() == nil {
 			s.Log.Error("Cannot read the cluster; retrying", "err", err)

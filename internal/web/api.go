@@ -194,6 +194,10 @@ func (c Config) runs(r *http.Request) (*query.RunList, error) {
 	if err != nil {
 		return nil, err
 	}
+	if f.Since, f.Until, err = periodOf(r); err != nil {
+		return nil, err
+	}
+	f.Labels, f.RunOrder = r.FormValue("labels"), archive.ParseOrder(r.FormValue("sort"))
 	return c.Source.Runs(r.Context(), f)
 }
 

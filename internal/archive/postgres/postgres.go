@@ -12,29 +12,18 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
-	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/drover-dev/drover/internal/archive"
 )
 
-const (
-	connectTimeout = 10 * time.Second
-	maxReaders     = 8
-
-	// The queries are written for nested index lookups, and are too short to gain from compilation or from starting parallel workers.
-	plannerSettings = "SET jit = off; SET max_parallel_workers_per_gather = 0; " +
-		"SET enable_hashjoin = off; SET enable_mergejoin = off; SET random_page_cost = 1.1"
-	// The server closes the connection of a writer that is paused or cut off, which releases its lock.
-	writerSettings = "SET idle_session_timeout = '15s'; SET idle_in_transaction_session_timeout = '15s'; SET tcp_user_timeout = '15s'"
-	// The first key is "drov". Archives in different schemas have different locks.
-	tryLock = "SELECT pg_try_advisory_lock(1685221238, hashtext(coalesce(current_schema(), '')))"
-)
+const connectTimeout = 10 * time.Second
 
 // New returns the archive at a connection URL or in a libpq keyword string. libpq's environment variables, such as PGPASSWORD, apply. It
 // does not connect.
@@ -55,44 +44,12 @@ func New(url string) (*archive.Store, error) {
 		Dialect: dialect,
 		Open: func(_ context.Context, write bool) (*sql.DB, error) {
 			if write {
-				return stdlib.OpenDB(*config, stdlib.OptionAfterConnect(prepareWriter)), nil
+				return openWriter(*config, true), nil
 			}
-			reader := *config
-			reader.DefaultQueryExecMode = pgx.QueryExecModeExec // the text of most queries is used once
-			db := stdlib.OpenDB(reader, stdlib.OptionAfterConnect(prepareReader))
-			db.SetMaxOpenConns(maxReaders)
-			db.SetMaxIdleConns(maxReaders)
-			db.SetConnMaxIdleTime(5 * time.Minute)
-			return db, nil
+			return openReader(*config), nil
 		},
+		OpenUnelected: func() *sql.DB { return openWriter(*config, false) },
 	}, nil
-}
-
-func prepareReader(ctx context.Context, conn *pgx.Conn) error {
-	_, err := conn.Exec(ctx, plannerSettings+"; SET statement_timeout = '60s'")
-	if err != nil {
-		_ = conn.Close(ctx) // the driver does not
-	}
-	return err
-}
-
-func prepareWriter(ctx context.Context, conn *pgx.Conn) error {
-	var locked bool
-	// A cached plan from the time when the tables were empty would scan them.
-	_, err := conn.Exec(ctx, plannerSettings+"; SET enable_seqscan = off; "+writerSettings)
-	if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == "42704" { // undefined_object
-		err = fmt.Errorf("the run archive needs PostgreSQL 14 or later: %w", err)
-	}
-	if err == nil {
-		err = conn.QueryRow(ctx, tryLock).Scan(&locked)
-	}
-	if err == nil && !locked {
-		err = archive.ErrLocked
-	}
-	if err != nil {
-		_ = conn.Close(ctx) // the driver does not
-	}
-	return err
 }
 
 var dialect = &archive.Dialect{
@@ -106,12 +63,22 @@ var dialect = &archive.Dialect{
 	Migration: func(version int) string {
 		return fmt.Sprintf("%s; UPDATE drover_schema SET version = %d", migrations[version], version+1)
 	},
+	Additions: additions,
+	HasTable:  "SELECT to_regclass($1) IS NOT NULL",
 	Classify: func(err error) error {
-		if e, ok := errors.AsType[*pgconn.PgError](err); ok {
-			return map[string]error{"53100": archive.ErrFull, "XX001": archive.ErrDamaged, "XX002": archive.ErrDamaged}[e.Code]
+		e, ok := errors.AsType[*pgconn.PgError](err)
+		if !ok {
+			return nil
 		}
-		return nil
+		// The classes are data exception, integrity constraint violation, program limit exceeded, and errors that a trigger raises.
+		if slices.ContainsFunc([]string{"22", "23", "54", "P0"}, func(class string) bool { return strings.HasPrefix(e.Code, class) }) {
+			return archive.ErrRejected
+		}
+		return map[string]error{"53100": archive.ErrFull, "XX001": archive.ErrDamaged, "XX002": archive.ErrDamaged}[e.Code]
 	},
+	Replicated: true,
+	Snapshot: "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY; SET LOCAL statement_timeout = 0; " +
+		"SET LOCAL idle_in_transaction_session_timeout = 0",
 	DamageAdvice: "restore the database from a backup, or use an empty one",
 
 	InSubquery: "= ANY (ARRAY (%s))",
@@ -124,6 +91,13 @@ var dialect = &archive.Dialect{
 		}
 		// With the caller's limit in view, the planner would scan the table and hope for early matches.
 		return "WITH found AS MATERIALIZED (SELECT id FROM run_names WHERE trigrams @@ $q$" + match + "$q$::tsquery) SELECT id FROM found"
+	},
+	LabelSearch: func(terms []archive.LabelTerm) string {
+		match := "true"
+		for _, term := range terms {
+			match += fmt.Sprintf(" AND (words && '{\"%s\"}') = %t", strings.Join(term.Words, `","`), !term.Negated)
+		}
+		return "WITH found AS MATERIALIZED (SELECT id FROM run_labels WHERE " + match + ") SELECT id FROM found"
 	},
 	Size: "SELECT bytes FROM space",
 }

@@ -33,8 +33,12 @@ type lsOptions struct {
 	NoHeaders     bool
 	Failed        bool          // only failed runs
 	Since         time.Duration // only runs that were active within this time; 0: all
+	From, To      string        // only runs that were active in this period
+	Sort          string        // an archive.Order; "": oldest first
 	Limit         int           // of archived runs of each kind; 0: defaultLimit
 	Output        *cmdutil.PrintFlags
+
+	filter query.Filter // of the flags that select runs, without the namespace
 }
 
 // NewCmdLs returns the ls command.
@@ -71,7 +75,9 @@ A list of only CronJobs shows their schedules. LAST is the age of the last sched
 the result of that Job or of its retry, and NEXT is the time until the next start, "never", or "unreadable" for an invalid
 schedule.
 
-With a run archive (a standalone cluster, or drover-server), --failed and --since also list deleted runs, marked "(archived)".
+With a run archive (a standalone cluster, or drover-server), --failed, --since, --from, --to and --sort also list deleted runs,
+marked "(archived)". TIME is a date such as 2026-03-29 or a time such as "2026-03-29 02:30", both in UTC; a time with an offset,
+such as 2026-03-29T02:30:00+02:00; or a duration from now, such as -48h.
 For custom columns, use "drover kubectl get".
 
 ` + cmdutil.ExitCodesHelp(cmdutil.ExitOK, cmdutil.ExitFailed, cmdutil.ExitDeleted, cmdutil.ExitUsage, cmdutil.ExitUnreachable),
@@ -81,6 +87,9 @@ For custom columns, use "drover kubectl get".
 
   # What failed since yesterday?
   drover ls --failed --since 24h
+
+  # The longest runs of a team in one week
+  drover ls -l team=data --from 2026-03-23 --to 2026-03-29 --sort longest
 
   # The names of all Jobs of a batch, in all namespaces
   drover ls jobs -A -l batch=nightly -o name`,
@@ -99,6 +108,9 @@ For custom columns, use "drover kubectl get".
 	cmd.Flags().BoolVar(&o.NoHeaders, "no-headers", false, "Omit the column headers")
 	cmd.Flags().BoolVar(&o.Failed, "failed", false, "List only failed runs, including archived ones")
 	cmd.Flags().Func("since", "List only runs that were active within this `duration`, such as 24h or 7d, including archived ones", o.setSince)
+	cmd.Flags().StringVar(&o.From, "from", "", "List only runs that were active at or after this `TIME`, including archived ones")
+	cmd.Flags().StringVar(&o.To, "to", "", "List only runs that started by this `TIME` or on this date, including archived ones")
+	cmd.Flags().StringVar(&o.Sort, "sort", "", "List runs, including archived ones, in this `order`: newest, oldest, longest or shortest")
 	cmd.Flags().IntVar(&o.Limit, "limit", 0, fmt.Sprintf("Maximum number of archived runs of each type (default %d)", defaultLimit))
 	o.Output.AddFlags(cmd)
 	return cmd
@@ -114,13 +126,16 @@ func (o *lsOptions) parse(args []string) error {
 	if err := o.parseNames(args); err != nil {
 		return err
 	}
+	if err := o.parseFilter(); err != nil {
+		return err
+	}
 	switch {
 	case o.searchesRuns() && (o.Watch || len(o.Names) > 0):
-		return cmdutil.Usagef("--failed and --since cannot be combined with --watch or names")
+		return cmdutil.Usagef("%s cannot be combined with --watch or names", runFlags)
 	case o.searchesRuns() && len(o.Kinds) == 1 && o.Kinds[0].Endless:
-		return cmdutil.Usagef("--failed and --since list runs, not CronJobs: omit the type, or use drover history NAME")
+		return cmdutil.Usagef("%s list runs, not CronJobs: omit the type, or use drover history NAME", runFlags)
 	case o.Limit < 0 || o.Limit > 0 && !o.searchesRuns():
-		return cmdutil.Usagef("--limit %d: must be positive, and needs --failed or --since", o.Limit)
+		return cmdutil.Usagef("--limit %d: must be positive, and needs one of %s", o.Limit, runFlags)
 	case len(o.Names) > 0 && o.AllNamespaces:
 		return cmdutil.Usagef("names are looked up in one namespace: omit --all-namespaces")
 	case len(o.Names) > 0 && o.Selector != "":
@@ -255,6 +270,9 @@ func (l *lister) list(ctx context.Context) ([]lsRow, error) {
 	}
 	if len(l.Names) == 0 {
 		slices.SortStableFunc(rows, func(a, b lsRow) int { return workload.Older(a.meta(), b.meta()) })
+	}
+	if l.Sort != "" {
+		l.sortRuns(rows)
 	}
 	return rows, nil
 }

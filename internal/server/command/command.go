@@ -45,12 +45,24 @@ Exit codes: 0 stopped by a signal, 1 failed, 2 invalid usage.
 
 Usage:
   drover-server --kubeconfig FILE --data-dir DIR --listen 127.0.0.1:8080
+  drover-server COMMAND [--help]
+
+Commands:
+  export   Write a consistent copy of the run archive to standard output
+  import   Add an export, from standard input, to the run archive
+  usage    Print how much of the run archive each namespace uses
 
 Flags:
 `
 
 // Main runs drover-server until ctx is canceled, and returns its exit code. newActor provides the actions of --enable-actions.
-func Main(ctx context.Context, args []string, out, errOut io.Writer, newActor func(*rest.Config) server.Actor) int {
+func Main(ctx context.Context, args []string, streams Streams, newActor func(*rest.Config) server.Actor) int {
+	if len(args) > 0 {
+		if c, ok := archiveCommands[args[0]]; ok {
+			return c.main(ctx, args[0], args[1:], streams)
+		}
+	}
+	out, errOut := streams.Out, streams.Err
 	o, flags := &options{}, pflag.NewFlagSet("drover-server", pflag.ContinueOnError)
 	o.addFlags(flags)
 	printVersion := flags.Bool("version", false, "Print the version and exit")
@@ -153,10 +165,14 @@ func (o *options) openStore() (*archive.Store, error) {
 			return nil, fmt.Errorf("creating --data-dir: %w", err)
 		}
 	}
-	if o.databaseURL == "" {
-		return archive.SQLite(o.dataDir), nil
+	return newStore(o.dataDir, o.databaseURL)
+}
+
+func newStore(dataDir, databaseURL string) (*archive.Store, error) {
+	if databaseURL == "" {
+		return archive.SQLite(dataDir), nil
 	}
-	store, err := postgres.New(o.databaseURL)
+	store, err := postgres.New(databaseURL)
 	if err != nil {
 		return nil, fmt.Errorf("reading --database-url: %w", err)
 	}

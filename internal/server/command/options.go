@@ -67,7 +67,7 @@ func (o *options) addFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&o.dataDir, "data-dir", "", "Directory for the SQLite archive and the session key")
 	flags.StringVar(&o.databaseURL, "database-url", "", "Use this PostgreSQL database instead of SQLite (default $"+databaseURLEnv+")")
 	flags.DurationVar(&o.retention, "archive-retention", recorder.DefaultRetention, "How long to keep finished runs")
-	flags.Var(&o.maxSize, "archive-max-size", "Size above which the oldest logs and runs are removed")
+	flags.Var(&o.maxSize, "archive-max-size", "Size above which the largest namespaces lose their oldest logs, then runs")
 	flags.BoolVar(&o.recordLogs, "record-logs", true, "Record the logs of pods")
 	flags.Var(&o.maxLogSize, "max-log-size", "Size to keep of each container's log, from its start and its end")
 	flags.IntVar(&o.maxLogStreams, "max-log-streams", cluster.DefaultMaxLogStreams, "Maximum number of logs to read concurrently")

@@ -62,6 +62,9 @@ type response struct {
 	Pods   []*corev1.Pod           `json:"pods,omitempty"`
 	Events []corev1.Event          `json:"events,omitempty"`
 	Log    []byte                  `json:"log,omitempty"`
+
+	// Selects means that the server knows Filter.Labels and Filter.Order. An earlier version ignores them.
+	Selects bool `json:"selects,omitempty"`
 }
 
 // reasonHeader names the sentinel of an error response, whose body is the message.
@@ -71,7 +74,12 @@ const reasonHeader = "X-Drover-Reason"
 var sentinels = []struct {
 	reason string
 	err    error
-}{{"NotFound", archive.ErrNotFound}, {"LogLost", archive.ErrLogLost}, {"LogUnavailable", archive.ErrLogUnavailable}}
+}{
+	{"NotFound", archive.ErrNotFound},
+	{"LogLost", archive.ErrLogLost},
+	{"LogUnavailable", archive.ErrLogUnavailable},
+	{"Unsupported", archive.ErrUnsupported},
+}
 
 // IsLoopback reports whether a host name or IP address is that of this machine's loopback interface.
 func IsLoopback(host string) bool {

@@ -78,11 +78,7 @@ func create() (_ *Server, err error) {
 		return nil, errors.New("PostgreSQL is not installed: run hack/need.sh postgresql")
 	}
 	s := &Server{bin: filepath.Dir(found[len(found)-1])}
-	// Not below TMPDIR: the path of a socket must be short, and reachable for another user.
-	if s.dir, err = os.MkdirTemp("/tmp", "drover-postgres"); err == nil && os.Geteuid() == 0 {
-		err = os.Chown(s.dir, nobody, nobody)
-	}
-	if err == nil {
+	if err = s.createDir(); err == nil {
 		err = s.run("initdb", "--pgdata=data", "--username=drover", "--auth=trust", "--no-sync", "--encoding=UTF8", "--locale=C")
 	}
 	if err == nil {
@@ -93,6 +89,14 @@ func create() (_ *Server, err error) {
 		return nil, err
 	}
 	return s, nil
+}
+
+// createDir does not use TMPDIR: the path of a socket must be short, and reachable for another user.
+func (s *Server) createDir() (err error) {
+	if s.dir, err = os.MkdirTemp("/tmp", "drover-postgres"); err == nil && os.Geteuid() == 0 {
+		err = os.Chown(s.dir, nobody, nobody)
+	}
+	return err
 }
 
 func (s *Server) command(name string, args ...string) *exec.Cmd {
@@ -171,3 +175,24 @@ func (s *Server) NewSchema(tb testing.TB) string {
 	s.Exec(tb, "CREATE SCHEMA "+name)
 	return "postgres://drover@/postgres?" + url.Values{"host": {s.dir}, "search_path": {name}}.Encode()
 }
+
+// StartStandby starts a streaming replica of s, which stops when the test finishes.
+func (s *Server) StartStandby(tb testing.TB) *Server {
+	tb.Helper()
+	standby := &Server{bin: s.bin}
+	err := standby.createDir()
+	tb.Cleanup(standby.remove)
+	if err == nil {
+		err = standby.run("pg_basebackup", "--pgdata=data", "--host="+s.dir, "--write-recovery-conf", "--checkpoint=fast", "--no-sync")
+	}
+	if err == nil {
+		err = standby.Start()
+	}
+	if err != nil {
+		tb.Fatal(err)
+	}
+	return standby
+}
+
+// Host returns the server's value for the parameter "host" of a connection URL.
+func (s *Server) Host() string { return s.dir }

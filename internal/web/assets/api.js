@@ -26,9 +26,16 @@ export async function request(url, init = {}) {
   const response = await fetch(url, { ...init, headers }).catch(() => {
     throw new Error('The dashboard server is not responding. Is it still running?');
   });
-  if (!response.ok) throw new ResponseError(response.status, (await response.text()).trim() || response.statusText);
+  if (!response.ok && response.status !== 304) throw new ResponseError(response.status, (await response.text()).trim() || response.statusText);
   return response;
 }
+
+/** After this long, a response is requested without its tag, so that drover-server checks all permissions again. */
+const maxTagMillis = 60_000;
+
+/** The last responses of this page that drover-server has tagged, by URL. @type {Map<string, {tag: string, text: string, at: number}>} */
+const tagged = new Map();
+addEventListener('hashchange', () => tagged.clear());
 
 /**
  * Calls the API.
@@ -37,8 +44,15 @@ export async function request(url, init = {}) {
  * @returns {Promise<Endpoints[Name]>}
  */
 export async function call(name, params = {}) {
-  const response = await request(`/api/${name}${encode(params)}`, { method: name === 'action' || name === 'backfill' ? 'POST' : 'GET' });
-  return parse(await response.text());
+  const url = `/api/${name}${encode(params)}`;
+  if (name === 'action' || name === 'backfill') return parse(await (await request(url, { method: 'POST' })).text());
+  for (const [key, { at }] of tagged) if (Date.now() - at > maxTagMillis) tagged.delete(key);
+  const last = tagged.get(url);
+  const response = await request(url, { headers: last ? { 'If-None-Match': last.tag } : {} });
+  if (last && response.status === 304) return parse(last.text);
+  const [tag, text] = [response.headers.get('ETag'), await response.text()];
+  if (tag) tagged.set(url, { tag, text, at: last?.at ?? Date.now() });
+  return parse(text);
 }
 
 /** Go encodes a nil slice or map as null, and types.d.ts has no null. An empty array serves as either. @param {string} text */

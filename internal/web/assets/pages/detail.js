@@ -7,11 +7,13 @@ import { capitalize, date, dateSeconds, describe, duration, elapsed, inZone, kin
 import { detailURL, pipelineURL, withParams } from '../route.js';
 import { badge, card, coverage, empty, header, link, runBadge, runTable, table, timeCell } from '../widgets.js';
 import { attemptID, gantt, indexGrid } from './attempts.js';
+import { explanationCards } from './explanation.js';
 import { graph } from './graph.js';
 import { logs, mergedID } from './logs.js';
 import { scheduleBadge, scheduleCell } from './schedules.js';
 
 const shownEvents = 8;
+const shownProblems = 5;
 
 /** @type {Page} */
 export async function detail(params, session) {
@@ -27,10 +29,11 @@ export async function detail(params, session) {
     coverage(run, session),
     h('div', {}, diagnosisCard(run), run.discardedWrites && h('div.notice', {}, capitalize(run.discardedWrites))),
     h('dl.card', {}, Object.entries(facts(run)).map(([label, value]) => (value || value === 0) && h('div', {}, h('dt', {}, label), h('dd', {}, value)))),
+    h('div', {}, failedPodsCard(run, !!params.failed), warningsCard(run, !!params.warnings)),
     h('div', {}, stepsCard(run), indexGrid(run), hasAttempts && gantt(run, chosen)),
     h('div', {}, (hasAttempts || run.kind === 'jobflow') && (await logs(run, chosen, params))),
     h('div', {}, schedule && runHistory(schedule.recent ?? [], !!params.all)),
-    card('Explanation', '', h('pre', {}, inZone(run.explanation))),
+    h('div', {}, explanationCards(run)),
     h('div', {}, run.containers.length > 0 && containersCard(run.containers), run.manifest && eventsCard(run, !!params.events)),
     h('div', {}, run.namesakes && card('Runs with this name', `Latest ${run.namesakes.length}`, runTable(run.namesakes))),
     run.manifest && card('Manifest',
@@ -94,17 +97,45 @@ function containersCard(containers) {
   ])));
 }
 
+/** Lists the failed containers, the latest first. @param {Detail} run @param {boolean} all */
+function failedPodsCard({ attempts }, all) {
+  const failed = (attempts ?? []).filter((a) => a.state === 'failed').sort((a, b) => Date.parse(b.end ?? '') - Date.parse(a.end ?? ''));
+  const shown = all ? failed : failed.slice(0, shownProblems);
+  return shown.length > 0 && card('Failed pods', showMore(shown.length, failed.length, 'failed'),
+    table(['Pod', 'Container', 'Exit code', 'Reason', 'Finished'], shown.map((a) => [
+      h('a', { href: withParams({ attempt: attemptID(a) }), title: 'Show its log' }, a.pod), a.container, a.exitCode, a.reason,
+      h('time', { datetime: a.end }, dateSeconds(a.end)),
+    ])));
+}
+
 /** @param {Detail} run @param {boolean} all */
+function warningsCard({ events }, all) {
+  const warnings = events.filter((e) => e.warning);
+  const shown = all ? warnings : warnings.slice(0, shownProblems);
+  return shown.length > 0 && card('Warning events', showMore(shown.length, warnings.length, 'warnings'), eventTable(shown));
+}
+
+/** @param {number} shown @param {number} total @param {string} param */
+function showMore(shown, total, param) {
+  return shown < total && [h('span', {}, `Latest ${shown} of ${total}`), h('a', { href: withParams({ [param]: true }) }, 'Show more')];
+}
+
+/** Lists the events that are no warnings. @param {Detail} run @param {boolean} all */
 function eventsCard({ events, allEvents }, all) {
-  const shown = all ? events : events.slice(0, shownEvents);
-  return card('Events',
-    [shown.length < allEvents && h('span', {}, `Latest ${shown.length} of ${allEvents}`), shown.length < events.length && h('a', { href: withParams({ events: true }) }, 'Show more')],
-    shown.length
-      ? table(['Reason', 'Time', 'Object', 'Message'], shown.map((e) => [
-        e.warning ? badge('missed', e.reason) : e.reason, h('time', { datetime: e.time }, dateSeconds(e.time)), e.object,
-        [inZone(e.message), e.count > 1 && h('small', {}, e.count, ' times')],
-      ]))
-      : empty('No events. Kubernetes usually keeps them for an hour.'));
+  const others = events.filter((e) => !e.warning);
+  const shown = all ? others : others.slice(0, shownEvents);
+  const cut = events.length < allEvents && h('span', {}, `${allEvents - events.length} older events are not shown`);
+  if (!events.length) return card('Events', '', empty('No events. Kubernetes usually keeps them for an hour.'));
+  return shown.length > 0 && card(others.length < events.length ? 'Other events' : 'Events',
+    showMore(shown.length, others.length, 'events') || cut, eventTable(shown));
+}
+
+/** @param {Detail['events']} events */
+function eventTable(events) {
+  return table(['Reason', 'Time', 'Object', 'Message'], events.map((e) => [
+    e.warning ? badge('missed', e.reason) : e.reason, h('time', { datetime: e.time }, dateSeconds(e.time)), e.object,
+    [inZone(e.message), e.count > 1 && h('small', {}, e.count, ' times')],
+  ]));
 }
 
 const shownRuns = 10;

@@ -13,11 +13,31 @@ export const mergedID = 'all';
 // eslint-disable-next-line no-control-regex -- terminal color codes start with ESC
 const colorCodes = /\x1b\[[\d;]*m/g;
 
-/** A merged log takes a request per container, so it is refreshed less often than the page. */
-const mergedRefreshMillis = 10_000;
+/** Each read of a log is a request to a node, and a merged log takes one per container. */
+const [firstWaitMillis, runningWaitMillis, exitedWaitMillis] = [2000, 10_000, 300_000];
 
-/** @type {{key: string, at: number, log: Endpoints['logs/merged']} | undefined} */
+/** The log that is shown. @type {{key: string, text: string, at: number, wait: number} | undefined} */
+let shown;
+
+/** @type {Endpoints['logs/merged'] | undefined} */
 let merged;
+
+/**
+ * Reads a log again only after a wait, which grows while the log stays the same.
+ * @template {'logs' | 'logs/merged'} Name
+ * @param {Name} name @param {Params} source @param {unknown} version ends the wait when it changes @param {boolean} running
+ * @returns {Promise<Endpoints[Name]>}
+ */
+async function readLog(name, source, version, running) {
+  const key = JSON.stringify([name, source, version]);
+  const last = shown?.key === key ? shown : undefined;
+  if (last && Date.now() - last.at < last.wait) return JSON.parse(last.text);
+  const text = JSON.stringify(await call(name, source));
+  const least = name === 'logs' ? firstWaitMillis : runningWaitMillis;
+  const wait = last?.text === text ? Math.min(4 * last.wait, running ? runningWaitMillis : exitedWaitMillis) : least;
+  shown = { key, text, at: Date.now(), wait };
+  return JSON.parse(text);
+}
 
 /** @param {Detail} run @param {Attempt | undefined} attempt undefined merges all @param {Record<string, string>} params */
 export async function logs(run, attempt, { search = '', timestamps }) {
@@ -42,7 +62,7 @@ export async function logs(run, attempt, { search = '', timestamps }) {
 /** @param {Params} source @param {Attempt} attempt @returns {Promise<{lines: Line[], notes: (string | false)[]}>} */
 async function containerLog(source, attempt) {
   if (attempt.state === 'pending') throw new Error('the container has not started.');
-  const { text, truncated } = await call('logs', source);
+  const { text, truncated } = await readLog('logs', source, [attempt.state, attempt.end], attempt.state === 'running');
   const lines = (text ? text.replace(/\n$/, '').split('\n') : []).map((line) => {
     const stamp = source.timestamps && line.match(/^(\d{4}-\S+) /);
     return stamp && Date.parse(stamp[1]) ? { time: stamp[1], text: line.slice(stamp[0].length) } : { text: line };
@@ -52,9 +72,8 @@ async function containerLog(source, attempt) {
 
 /** @param {Detail} run */
 async function mergedLog(run) {
-  const key = JSON.stringify([refParams(run), run.state, run.progress, run.allAttempts]);
-  if (merged?.key !== key || Date.now() - merged.at > mergedRefreshMillis) merged = { key, log: await call('logs/merged', refParams(run)), at: Date.now() };
-  const { lines, truncated, containers, allContainers, unavailable } = merged.log;
+  merged = await readLog('logs/merged', refParams(run), [run.state, run.progress, run.allAttempts], !run.end);
+  const { lines, truncated, containers, allContainers, unavailable } = merged;
   const notes = [
     containers < allContainers && `Only ${containers} of ${allContainers} containers are merged, failed ones first.`,
     truncated && 'Only the end of these logs is shown, searched and downloaded. The log of a single container can be downloaded whole.',
@@ -65,7 +84,7 @@ async function mergedLog(run) {
 
 /** Saves the whole log of a container, or the merged log as it is shown. @param {Params} source */
 export async function downloadLog(source) {
-  const mergedText = () => merged?.log.lines.map((line) => `${source.timestamps ? `${line.time} ` : ''}[${line.source}] ${line.text}\n`) ?? [];
+  const mergedText = () => merged?.lines.map((line) => `${source.timestamps ? `${line.time} ` : ''}[${line.source}] ${line.text}\n`) ?? [];
   const blob = source.pod ? await (await request(`/api/logs/download${encode(source)}`)).blob() : new Blob(mergedText(), { type: 'text/plain' });
   const href = URL.createObjectURL(blob);
   /** @type {HTMLElement} */ (h('a', { href, download: `${source.pod ? `${source.pod}-${source.container}` : source.name}.log` })).click();

@@ -15,6 +15,7 @@ import (
 
 const (
 	reasonImporting = "an import is running, or was interrupted and must be repeated"
+	reasonPartial   = "an import into the exported archive was incomplete"
 	reasonMoved     = "no recorder ran between an export and the start of this archive"
 
 	// importPause follows each transaction. SQLite's lock has no queue, so a recorder could otherwise wait for the whole import.
@@ -67,6 +68,9 @@ func (t *Tx) importBlock(export *ExportReader, block []exportLine) error {
 		case line.Namespace != nil:
 			err = t.importNamespace(line.Namespace)
 		case line.Gap != nil:
+			if line.Gap.Reason == reasonImporting { // or the end of this import would remove it
+				line.Gap.Reason = reasonPartial
+			}
 			err = t.importGap(*line.Gap)
 		case line.Run != nil:
 			oldest, err = min(oldest, line.Run.Started), t.importRun(line.Run, hasListed)

@@ -7,6 +7,7 @@ import (
 	"compress/gzip"
 	"errors"
 	"io"
+	"os"
 	"strings"
 	"testing"
 
@@ -51,6 +52,10 @@ func TestInterruptedImportShowsAGapAndCanBeRepeated(t *testing.T) {
 		if err := f.load(data[:len(data)-5]); !errors.Is(err, ErrBadExport) || f.column(importing) != "1" {
 			t.Errorf("a truncated export: %v, with %s gaps", err, f.column(importing))
 		}
+		copied := newFixture(t, newSQLite(t))
+		if must(t, copied.load(f.export())); !strings.Contains(copied.column("SELECT reason FROM gaps"), "incomplete") {
+			t.Error("a copy of the incomplete archive has no gap")
+		}
 		must(t, f.load(data))
 		back := newFixture(t, newSQLite(t))
 		must(t, back.load(f.export()))
@@ -65,6 +70,16 @@ func TestInterruptedImportShowsAGapAndCanBeRepeated(t *testing.T) {
 		if log, err := back.log(pod, podlogs.Options{}); err != nil || log != wantLog || log == "" {
 			t.Errorf("%d bytes of %d, %v", len(log), len(wantLog), err)
 		}
+	})
+}
+
+// The fixture is an export of testdata/schema-1.db.gz. Later releases must keep reading it.
+func TestExportOfVersion1ImportsWhole(t *testing.T) {
+	data, err := os.ReadFile("testdata/export-1.jsonl.gz")
+	must(t, err)
+	inBothStores(t, func(t *testing.T, f *fixture) {
+		must(t, f.load(data))
+		checkSchema1(t, f.Reader)
 	})
 }
 

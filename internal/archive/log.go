@@ -91,10 +91,11 @@ func (r *Reader) storedLog(ctx context.Context, pod types.UID, container string,
 	if version < schemaVersion {
 		state = "0, ''"
 	}
-	query := "SELECT logs_pruned, chunk IS NOT NULL, data, " + state + ` FROM pods LEFT JOIN logs ON pod_uid = uid AND container = $2 AND attempt = $3
-		WHERE uid = $1 ORDER BY chunk`
+	query := "SELECT logs_pruned, chunk IS NOT NULL, data, " + state + ` FROM pods
+		LEFT JOIN logs ON pod_uid = uid AND container = $2 AND attempt = $3 WHERE uid = $1 ORDER BY chunk`
 	var chunk []byte
-	err = r.eachRow(ctx, query, []any{pod, container, attempt}, []any{&log.pruned, &log.found, &chunk, &log.state, &log.note}, func() (err error) {
+	dest := []any{&log.pruned, &log.found, &chunk, &log.state, &log.note}
+	err = r.eachRow(ctx, query, []any{pod, container, attempt}, dest, func() (err error) {
 		log.records, err = decoder().DecodeAll(chunk, log.records)
 		return err
 	})

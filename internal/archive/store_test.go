@@ -19,6 +19,7 @@ import (
 	"github.com/drover-dev/drover/internal/apis/volcano/flow"
 	. "github.com/drover-dev/drover/internal/archive"
 	"github.com/drover-dev/drover/internal/archive/postgres"
+	"github.com/drover-dev/drover/internal/core/diagnosis"
 	"github.com/drover-dev/drover/internal/podlogs"
 )
 
@@ -262,4 +263,24 @@ func TestSecondSchemaOnTheSearchPathIsNeverUsed(t *testing.T) {
 	if !strings.Contains(fmt.Sprint(err), "does not exist") {
 		t.Errorf("with a missing schema: %v", err)
 	}
+}
+
+func TestWarningsAreStoredWithTheCause(t *testing.T) {
+	inBothStores(t, func(t *testing.T, f *fixture) {
+		job := newJob("job", "", 0, batchv1.JobFailed)
+		job.Status.Conditions[0].Reason = batchv1.JobReasonDeadlineExceeded
+		f.put(time.Time{}, job)
+		warning := WarningOf(&corev1.Event{
+			InvolvedObject: corev1.ObjectReference{Kind: "Job", UID: "job"}, Reason: "FailedCreate", LastTimestamp: at(0),
+			Message: `Error creating: pods "a" is forbidden: exceeded quota: team` + "\x00\xff" + noise(8000),
+		})
+		f.update(func(tx *Tx) error {
+			return tx.PutWarnings("ns", "job", func(types.UID) []Warning { return []Warning{warning} })
+		})
+		f.put(at(9).Time, job) // its deletion computes the diagnosis again
+		events, err := f.Warnings(t.Context(), "job")
+		if d := f.run("job").Diagnosis; err != nil || len(events) != 1 || d.Category != diagnosis.Quota {
+			t.Errorf("diagnosis %+v, events %v, %v", d, events, err)
+		}
+	})
 }

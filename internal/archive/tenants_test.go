@@ -154,7 +154,8 @@ func TestRowsOfTheReleasedSchemaAreCaughtUp(t *testing.T) {
 					return fmt.Sprintf("x'%x'", EncodeObject(obj))
 				}
 				f.exec(fmt.Sprintf(`INSERT INTO runs (uid, bucket, outcome, reason, message, progress, started, finished, deleted, kind, namespace,
-						name, owner_kind, owner_name, series, created) VALUES ('%[1]s', 1, 'succeeded', '', '', '', 1, 2, 1, 'job', 'ns', '%[1]s', '', '', '', 1);
+						name, owner_kind, owner_name, series, created)
+						VALUES ('%[1]s', 1, 'succeeded', '', '', '', 1, 2, 1, 'job', 'ns', '%[1]s', '', '', '', 1);
 					INSERT INTO pods (uid, run_uid, finished, terminal, severity, attempts) VALUES ('%[1]s-pod', '%[1]s', 2, 1, 0, 1);
 					INSERT INTO objects VALUES ('%[1]s', %[2]s); INSERT INTO objects VALUES ('%[1]s-pod', %[3]s);
 					INSERT INTO logs VALUES ('%[1]s-pod', 'c', 0, 0, 2, 700, %[3]s, 0, '', '%[1]s')`, name, blob(job), blob(newPod("p", name, 0, 0))))

@@ -102,7 +102,8 @@ func TestRestartOfALostContainerIsNotCounted(t *testing.T) {
 		"evicted after a real restart": {lost, failed, 1},
 		"restarted after it was lost":  {failed, lost, 1},
 	} {
-		if got := ActualStatus(corev1.ContainerStatus{State: tc.state, LastTerminationState: tc.last, RestartCount: 1}); got.RestartCount != tc.want {
+		got := ActualStatus(corev1.ContainerStatus{State: tc.state, LastTerminationState: tc.last, RestartCount: 1})
+		if got.RestartCount != tc.want {
 			t.Errorf("%s: %d restarts, want %d", name, got.RestartCount, tc.want)
 		}
 	}
@@ -111,7 +112,8 @@ func TestRestartOfALostContainerIsNotCounted(t *testing.T) {
 func TestTrimmedLogIsStoredWithANotice(t *testing.T) {
 	dir := t.TempDir()
 	path := Path(dir, "c", 0)
-	err := errors.Join(os.Mkdir(filepath.Dir(path), 0o700), os.WriteFile(path+".1", stamped("1a"), 0o600), os.WriteFile(path, stamped("2b"), 0o600))
+	err := errors.Join(os.Mkdir(filepath.Dir(path), 0o700),
+		os.WriteFile(path+".1", stamped("1a"), 0o600), os.WriteFile(path, stamped("2b"), 0o600))
 	if err != nil {
 		t.Fatal(err)
 	}

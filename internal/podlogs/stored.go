@@ -58,7 +58,8 @@ func withRecords(path string, use func(io.Reader) error) error {
 }
 
 // droppedRecord is the first record, after its time, of a log for which MarkDropped was called.
-const droppedRecord = " stderr F " + NoticePrefix + "parts of this log may be missing: it exceeded a limit of the node, or the disk was full]\n"
+const droppedRecord = " stderr F " + NoticePrefix +
+	"parts of this log may be missing: it exceeded a limit of the node, or the disk was full]\n"
 
 // LacksOutput reports whether the records that EachAttempt passes on begin with the notice of MarkDropped.
 func LacksOutput(records []byte) bool {

@@ -18,6 +18,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes/fake"
 
+	"github.com/drover-dev/drover/internal/archive"
 	"github.com/drover-dev/drover/internal/cli/clitest"
 	"github.com/drover-dev/drover/internal/core/cronjob/record"
 	"github.com/drover-dev/drover/internal/core/cronjob/spec"
@@ -319,5 +320,33 @@ func TestMergedLogsNameTheirContainersAndSayWhenTheyAreCutShort(t *testing.T) {
 	}
 	if line := log.Lines[0]; !line.Time.Equal(hour(1)) || line.Text != "no room left" || !strings.HasSuffix(line.Source, "/main") {
 		t.Errorf("line %+v", line)
+	}
+}
+
+func TestLiveAndDeletedRunsAreSortedAndSelectedTogether(t *testing.T) {
+	var live, deleted []runtime.Object
+	for i, minutes := range []time.Duration{3, 1, 4, 2, 9} {
+		start := time.Duration(i) * time.Hour
+		j := clitest.Job(fmt.Sprint("j", i), clitest.Complete(start+minutes*time.Minute))
+		j.Status.StartTime, j.Labels = new(metav1.NewTime(clitest.Epoch.Add(start))), map[string]string{"selected": fmt.Sprint(i < 4)}
+		if i%2 == 0 {
+			live = append(live, j)
+		} else {
+			deleted = append(deleted, j)
+		}
+	}
+	ix := newIndex(t, fake.NewClientset(live...), deleted...)
+	for order, want := range map[archive.Order]string{
+		archive.Newest: "j3 j2 j1 j0", archive.Oldest: "j0 j1 j2 j3", archive.Longest: "j2 j0 j3 j1", archive.Shortest: "j1 j3 j0 j2",
+	} {
+		var got []string
+		for cursor, more := "", true; more; more = cursor != "" {
+			list, err := ix.Runs(t.Context(), query.Filter{Labels: "selected=true", RunOrder: order, Cursor: cursor, Limit: 1})
+			must(t, err)
+			got, cursor = append(got, names(list.Runs)...), list.Next
+		}
+		if strings.Join(got, " ") != want {
+			t.Errorf("order %q: %s, want %s", order, got, want)
+		}
 	}
 }

@@ -17,7 +17,9 @@ func (s *Source) withArchivedWarnings(ctx context.Context, w *Workload, live []c
 	}
 	stored, _ := s.Archive.Warnings(ctx, w.Object.GetUID())
 	stored = slices.DeleteFunc(stored, func(e corev1.Event) bool {
-		return slices.ContainsFunc(live, func(l corev1.Event) bool { return l.InvolvedObject.UID == e.InvolvedObject.UID && l.Reason == e.Reason })
+		return slices.ContainsFunc(live, func(l corev1.Event) bool {
+			return l.InvolvedObject.UID == e.InvolvedObject.UID && l.Reason == e.Reason
+		})
 	})
 	return slices.Concat(live, stored)
 }

@@ -16,24 +16,18 @@ import (
 	"github.com/drover-dev/drover/internal/testutil/testpostgres"
 )
 
-func TestFailoverToALaggingStandbyLosesNoRun(t *testing.T) {
-	primary := testpostgres.Start(t)
-	standby := primary.StartStandby(t)
-	store, err := postgres.New("postgres://drover@/postgres?host=" + standby.Host() + "," + primary.Host())
+// test/long/recording fails over to a real standby.
+func TestRecorderResumesFromADatabaseThatLostCommits(t *testing.T) {
+	server := testpostgres.Start(t)
+	store, err := postgres.New("postgres://drover@/postgres?host=" + server.Host())
 	must(t, err)
 	var source counter
-	source.n.Store(5)
-	r, _ := start(t, store, &source)
-	source.awaitRecorded(t, store) // although the standby comes first, and grants advisory locks
-
-	standby.Stop()
 	source.n.Store(10)
+	start(t, store, &source)
 	source.awaitRecorded(t, store)
-	primary.Stop()
-	must(t, standby.Start())
+	server.Exec(t, `UPDATE recording SET last_commit = 'earlier'; UPDATE checkpoint SET revision = 5;
+		DELETE FROM runs WHERE name IN ('run-6', 'run-10')`)
 	source.n.Store(15)
-	await(t, "the report", func() bool { return hasProblem(r, "unavailable") })
-	standby.Exec(t, "SELECT pg_promote()")
 	source.awaitRecorded(t, store)
 }
 

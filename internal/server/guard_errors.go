@@ -20,7 +20,7 @@ var lastHiddenError atomic.Int64
 
 // hide returns what a user may see of an error of the archive. Those of the database name its address, its name and its user.
 func hide(ctx context.Context, err error) error {
-	for _, harmless := range []error{nil, archive.ErrNotFound, archive.ErrLogUnavailable, archive.ErrNotRecording} {
+	for _, harmless := range []error{nil, archive.ErrNotFound, archive.ErrLogUnavailable, archive.ErrNotRecording, archive.ErrUnsupported} {
 		if errors.Is(err, harmless) {
 			return err
 		}

@@ -65,6 +65,7 @@ func startWithHistory(tb testing.TB, samples []sample) *testcluster.Cluster {
 func finishedJob(cron *batchv1.CronJob, start, end time.Time, failed bool) *batchv1.Job {
 	job := &batchv1.Job{Spec: cron.Spec.JobTemplate.Spec, ObjectMeta: metav1.ObjectMeta{
 		Namespace: cron.Namespace, Name: fmt.Sprint(cron.Name, "-", start.Unix()/60), UID: uuid.NewUUID(), CreationTimestamp: metav1.NewTime(start),
+		Labels:          map[string]string{"app": cron.Name},
 		OwnerReferences: []metav1.OwnerReference{*metav1.NewControllerRef(cron, batchv1.SchemeGroupVersion.WithKind("CronJob"))},
 	}}
 	job.Status.StartTime = &job.CreationTimestamp
@@ -154,6 +155,17 @@ func TestArchivedHistory(t *testing.T) {
 	b.see(".note", "1–50 of 402")
 	b.visit("runs?state=failed&search=rebuild")
 	b.see(".note", "1–4 of 4")
+	b.visit("runs?labels=app%3Drotate-logs")
+	b.see(".note", "1–50 of 50")
+	b.visit("runs?labels=%3D")
+	b.see(".notice", "label selector")
+	b.visit("runs?from=2020-01-01&to=2020-01-31")
+	b.see(".empty", "No run matches")
+	b.visit("runs")
+	b.see(".note", "1–50 of 402")
+	b.choose("[name=sort]", "Longest")
+	b.see("tbody tr:first-child", "train-forecast")
+	b.checkLayout("runs-longest")
 	b.visit("schedules")
 	b.await("document.querySelectorAll('.strip a').length == 8 * 20")
 	b.checkLayout("schedules")

@@ -65,7 +65,7 @@ func TestSignInAndNotices(t *testing.T) {
 	b.see("#warnings", "The disk is full")
 	b.see(".notice", "the recorder was down")
 	b.see(".note", "of at least 10")
-	b.see("td", "Log lost")
+	b.see("td", "Log incomplete")
 	b.checkLayout("notices")
 	b.click("td a", "load")
 	b.see(".card .notice", "The log was lost")

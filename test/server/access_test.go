@@ -3,20 +3,13 @@
 package server
 
 import (
-	"fmt"
-	"io"
-	"net/http"
-	"net/http/cookiejar"
-	"net/url"
-	"os"
+	"bytes"
 	"os/exec"
-	"path/filepath"
-	"syscall"
 	"testing"
 
-	"k8s.io/apimachinery/pkg/util/uuid"
+	"k8s.io/client-go/tools/clientcmd"
 
-	"github.com/drover-dev/drover/internal/testutil/oidcprovider"
+	"github.com/drover-dev/drover/internal/testutil/testcluster"
 )
 
 func (f *fixture) testDocumentedPermissions(t *testing.T, run deletedRun) {
@@ -29,57 +22,66 @@ func (f *fixture) testDocumentedPermissions(t *testing.T, run deletedRun) {
 	want(t, plugin(t, f.kubeconfig(t, token), "logs -n team-a "+run.name+" --history-url "+f.url), `(?sm)\A0 .*private-output$`)
 }
 
-// nginxConfig leaves all buffer sizes at their defaults.
-const nginxConfig = `daemon off; master_process off; pid %[1]s/pid; error_log stderr; events {}
-http {
-  access_log off;
-  client_body_temp_path %[1]s; proxy_temp_path %[1]s; fastcgi_temp_path %[1]s; uwsgi_temp_path %[1]s; scgi_temp_path %[1]s;
-  server { listen %[2]s; location / { proxy_pass %[3]s; proxy_set_header Host $http_host; } }
-}`
+func (f *fixture) testIdentityWarnings(t *testing.T) {
+	overage := f.provider.IDToken("grace", map[string]any{"_claim_names": map[string]string{"groups": "src1"}})
+	want(t, send(t, "GET", f.url+"/api/session", "", bearer(overage)), `^200 .*left your groups out`)
 
-func (f *fixture) testManyGroups(t *testing.T) {
-	if out, err := exec.Command("../../hack/need.sh", "nginx-light").CombinedOutput(); err != nil {
-		t.Fatalf("installing nginx: %v\n%s", err, out)
+	config, err := clientcmd.LoadFromFile(f.Kubeconfig)
+	must(t, err)
+	for _, user := range config.AuthInfos {
+		user.Impersonate = "system:serviceaccount:default:viewer"
 	}
-	address, dir := "127.0.0.1:"+unusedPort(), t.TempDir()
-	external := "http://" + address
-	server, _ := f.startServer(t, "--external-url="+external, "--oidc-issuer-url="+f.issuer, "--oidc-client-id="+oidcprovider.ClientID)
-	config := filepath.Join(dir, "nginx.conf")
-	must(t, os.WriteFile(config, fmt.Appendf(nil, nginxConfig, dir, address, server), 0o600))
-	nginx := exec.Command("/usr/sbin/nginx", "-e", "stderr", "-c", config)
-	nginx.Stderr, nginx.SysProcAttr = t.Output(), &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	must(t, nginx.Start())
-	defer nginx.Wait()
-	defer nginx.Process.Kill()
+	path := t.TempDir() + "/kubeconfig"
+	must(t, clientcmd.WriteToFile(*config, path))
+	got := plugin(t, path, "ls -n team-a --since 1h --history-url "+f.url, "DROVER_HISTORY_TOKEN="+f.token(t, "default", "viewer"))
+	want(t, got, `^0 Warning: .* does not impersonate "system:serviceaccount:default:viewer"`)
+}
 
-	jar, _ := cookiejar.New(nil)
-	browser := &http.Client{Jar: jar}
-	get := func(target string) (text, location string) {
-		response, err := browser.Get(target)
-		if err != nil {
-			return err.Error(), ""
-		}
-		defer response.Body.Close()
-		body, _ := io.ReadAll(response.Body)
-		return fmt.Sprintf("%d %s", response.StatusCode, body), response.Request.URL.String()
+func (f *fixture) testFilters(t *testing.T, run deletedRun) {
+	t.Helper()
+	token := f.token(t, "default", "viewer")
+	ls, kubeconfig := "ls -n team-a jobs --no-headers --history-url "+f.url, f.kubeconfig(t, token)
+	const listed, none = `(?s)^0 .*private-cron`, `^0 No `
+	for flags, pattern := range map[string]string{
+		" --from -1h --sort longest -l team=data": listed,
+		" --sort oldest -l team=other":            none,
+		" --from 2020-01-01 --to 2020-01-31":      none,
+		" --sort name":                            `^64 Error: --sort "name": use newest`,
+		" --from 2020-01-02 --to 2020-01-01":      `^64 Error: --to "2020-01-01" must not be before`,
+	} {
+		want(t, plugin(t, kubeconfig, ls+flags), pattern)
 	}
-	eventually(t, "^200", func() string { text, _ := get(external + "/readyz"); return text })
-	signIn := func(claims map[string]any) string {
-		f.provider.SetUser("grace", claims)
-		_, form := get(external + "/auth/login?next=" + url.QueryEscape("/#/runs"))
-		page, _ := get(form + "&user=grace")
-		want(t, page, "^200 <!doctype")
-		session, _ := get(external + "/api/session")
-		return session
+	for query, pattern := range map[string]string{
+		"labels=team%3Ddata&sort=shortest": `^200 .*"total":1\b`,
+		"labels=team%3Dother":              `^200 .*"total":0\b`,
+		"to=2020-01-01T00:00:00Z":          `^200 .*"total":0\b`,
+		"labels=%3D":                       `^400 .*label selector`,
+		"sort=name":                        `^400 .*order`,
+	} {
+		want(t, send(t, "GET", f.url+"/api/runs?"+query, "", bearer(token)), pattern)
 	}
+}
 
-	var groups []string
-	for range 199 {
-		groups = append(groups, string(uuid.NewUUID()))
+// testExport copies the archive of the running server.
+func (f *fixture) testExport(t *testing.T) {
+	run := func(in []byte, args ...string) (out []byte, message string, code int) {
+		var stderr bytes.Buffer
+		cmd := exec.Command(testcluster.Binary(t)+"-server", args...)
+		cmd.Env, cmd.Stdin, cmd.Stderr = []string{}, bytes.NewReader(in), &stderr
+		out, _ = cmd.Output()
+		return out, stderr.String(), cmd.ProcessState.ExitCode()
 	}
-	want(t, signIn(map[string]any{"groups": append(groups, "team-a")}), `^200 .*"namespaces":\["team-a"\]`)
-	want(t, signIn(map[string]any{
-		"_claim_names":   map[string]string{"groups": "src1"},
-		"_claim_sources": map[string]any{"src1": map[string]string{"endpoint": "https://graph.invalid/getMemberObjects"}},
-	}), `^200 .*left your groups out`)
+	export, message, _ := run(nil, "export", "--data-dir", f.dataDir)
+	want(t, message, `^Exported 1 run, 1 pod and 1 log from `)
+	if _, message, code := run(export[:len(export)-1], "import", "--dry-run"); code != 1 {
+		t.Errorf("a truncated export: exit code %d, %s", code, message)
+	}
+	dir := t.TempDir()
+	if _, message, code := run(nil, "export", "--data-dir", dir); code != 1 {
+		t.Errorf("exporting an empty directory: exit code %d, %s", code, message)
+	}
+	_, message, _ = run(export, "import", "--data-dir", dir)
+	want(t, message, `^Imported 1 run, 1 pod and 1 log into `)
+	usage, message, _ := run(nil, "usage", "--data-dir", dir)
+	want(t, string(usage)+message, `^NAMESPACE .*\nteam-a +1 .*\n$`)
 }

@@ -41,6 +41,7 @@ type fixture struct {
 	provider *oidcprovider.Provider
 	issuer   string
 	url      string // of the server
+	dataDir  string // of the server
 }
 
 func must(t *testing.T, err error) {
@@ -75,7 +76,7 @@ func want(t *testing.T, got, pattern string) {
 func newFixture(t *testing.T, c *testcluster.Cluster) *fixture {
 	t.Helper()
 	idp := httptest.NewUnstartedServer(nil)
-	f := &fixture{Cluster: c, kube: c.Client(), issuer: "http://" + idp.Listener.Addr().String()}
+	f := &fixture{Cluster: c, kube: c.Client(), dataDir: t.TempDir(), issuer: "http://" + idp.Listener.Addr().String()}
 	f.provider = oidcprovider.New(t, f.issuer, clock.RealClock{})
 	idp.Config.Handler = f.provider
 	idp.Start()
@@ -100,8 +101,9 @@ func (f *fixture) startServer(t *testing.T, args ...string) (url string, stop fu
 	must(t, err)
 	defer log.Close()
 	output := func() string { text, _ := os.ReadFile(log.Name()); return string(text) }
-	cmd := exec.Command(testcluster.Binary(t)+"-server", append(args, "--listen=127.0.0.1:0", "--data-dir="+t.TempDir(),
-		"--kubeconfig="+f.kubeconfig(t, f.token(t, "drover-system", "drover-server")))...)
+	kubeconfig := f.kubeconfig(t, f.token(t, "drover-system", "drover-server"))
+	defaults := []string{"--listen=127.0.0.1:0", "--data-dir=" + t.TempDir(), "--kubeconfig=" + kubeconfig}
+	cmd := exec.Command(testcluster.Binary(t)+"-server", append(defaults, args...)...)
 	cmd.Env = []string{"DROVER_OIDC_CLIENT_SECRET=" + oidcprovider.ClientSecret}
 	cmd.Stderr, cmd.SysProcAttr = log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	must(t, cmd.Start())

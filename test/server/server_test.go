@@ -32,14 +32,16 @@ func TestSharedDashboard(t *testing.T) {
 	options := testcluster.Options{Durable: true, Args: []string{"--port=0", "--archive-retention=0", "--ui-port=" + uiPort}}
 	f := newFixture(t, testcluster.Start(t, options))
 	var stop func()
-	f.url, stop = f.startServer(t, "--enable-actions", "--impersonate-groups=oidc:team-a",
+	f.url, stop = f.startServer(t, "--data-dir="+f.dataDir, "--enable-actions", "--impersonate-groups=oidc:team-a",
 		"--oidc-issuer-url="+f.issuer, "--oidc-client-id="+oidcprovider.ClientID)
 	run := f.recordAndDelete(t)
 
 	t.Run("every route checks its user", func(t *testing.T) { f.testRoutes(t, run) })
 	t.Run("the commands show deleted runs", func(t *testing.T) { f.testCommands(t, run) })
 	t.Run("the documented permissions suffice for a deleted run", func(t *testing.T) { f.testDocumentedPermissions(t, run) })
-	t.Run("200 groups sign in behind nginx", f.testManyGroups)
+	t.Run("users learn what is missing from their identity", f.testIdentityWarnings)
+	t.Run("deleted runs can be filtered and sorted", func(t *testing.T) { f.testFilters(t, run) })
+	t.Run("the archive can be exported while the server runs", f.testExport)
 	t.Run("actions run as the user", f.testActions)
 	t.Run("a recreated namespace has no history", func(t *testing.T) { f.testRecreatedNamespace(t, run) })
 	stop()

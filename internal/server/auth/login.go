@@ -39,7 +39,7 @@ func (a *Authenticator) AddRoutes(mux *http.ServeMux) {
 	})
 	mux.HandleFunc("POST /auth/token", a.signInWithToken)
 	mux.HandleFunc("POST /auth/logout", func(w http.ResponseWriter, r *http.Request) {
-		a.cookies.clear(w, r, sessionCookie)
+		a.endSession(w, r)
 		w.WriteHeader(http.StatusNoContent)
 	})
 	if a.oidc != nil {

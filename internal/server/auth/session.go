@@ -75,3 +75,15 @@ func (a *Authenticator) writeSession(w http.ResponseWriter, r *http.Request, s s
 	}
 	return a.cookies.write(w, r, sessionCookie, s, end)
 }
+
+// endSession also deletes a stored session, which can hold a token that is still valid.
+func (a *Authenticator) endSession(w http.ResponseWriter, r *http.Request) {
+	var s session
+	if _, ok := a.cookies.read(r, sessionCookie, &s); ok && s.Key != "" {
+		a.stored.Remove(s.Key)
+		if err := a.Store.Delete(r.Context(), s.Key); err != nil {
+			a.Log.Warn("Could not delete a stored session; it stays until it expires", "err", err)
+		}
+	}
+	a.cookies.clear(w, r, sessionCookie)
+}

@@ -73,6 +73,16 @@ func TestSessionWithManyGroupsHasASmallCookie(t *testing.T) {
 		f.store.down.Store(false)
 		f.clock.Step(time.Second)
 	}
+	f.want(f.get("/user"), want)
+	u, _ := url.Parse(f.url)
+	cookies := f.cookies()
+	response, err := f.browser.Post(f.url+"/auth/logout", "", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	response.Body.Close()
+	f.browser.Jar.SetCookies(u, cookies)
+	f.want(f.get("/user"), "401 The token or session is missing, invalid or expired.")
 }
 
 func TestSessionSurvivesAnOutage(t *testing.T) {

@@ -37,7 +37,8 @@ func TestInvalidFlagsAreUsageErrors(t *testing.T) {
 	} {
 		var stderr bytes.Buffer
 		all := append([]string{"--data-dir", dir, "--kubeconfig", filepath.Join(dir, "missing")}, strings.Fields(args)...)
-		if code := Main(t.Context(), all, Streams{Out: io.Discard, Err: &stderr}, nil); code != exitUsage || !strings.Contains(stderr.String(), want) {
+		code := Main(t.Context(), all, Streams{Out: io.Discard, Err: &stderr}, nil)
+		if code != exitUsage || !strings.Contains(stderr.String(), want) {
 			t.Errorf("%s: exit code %d and %q, want %q", args, code, &stderr, want)
 		}
 	}

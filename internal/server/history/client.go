@@ -161,7 +161,7 @@ func (c *Client) call(ctx context.Context, method string, in request) (out respo
 	if err := json.NewDecoder(reply.Body).Decode(&out); err != nil {
 		return response{}, fmt.Errorf("reading the response of %s: %w", c.Name, err)
 	}
-	if !out.Selects && (in.Filter.Labels != "" || in.Filter.Order != archive.Newest) {
+	if !out.Selects && needsSelects(in.Filter) {
 		return response{}, fmt.Errorf("%w: upgrade %s to sort deleted runs or filter them by label", archive.ErrUnsupported, c.Name)
 	}
 	return out, nil

@@ -85,7 +85,7 @@ func AddRoutes(mux *http.ServeMux, a query.Archive) {
 				return
 			}
 			in.Filter.Limit = min(cmp.Or(max(0, in.Filter.Limit), maxPageSize), maxPageSize)
-			out := response{Selects: true}
+			out := response{Selects: needsSelects(in.Filter)}
 			if err := call(r.Context(), a, &in, &out); err != nil {
 				writeError(w, err)
 				return

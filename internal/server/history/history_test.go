@@ -168,3 +168,20 @@ func TestCredentialsGoOnlyWhereTheAdministratorSays(t *testing.T) {
 		})
 	}
 }
+
+func TestServerThatIgnoresLabelsAndOrdersIsNotBelieved(t *testing.T) {
+	released := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `{"runs":[{}]}`) }))
+	defer released.Close()
+	old, err := ForURL(released.URL, &rest.Config{}, "token")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, f := range []archive.Filter{{Labels: "team=data"}, {Order: archive.Longest}} {
+		if _, err := old.Runs(t.Context(), f); !errors.Is(err, archive.ErrUnsupported) {
+			t.Errorf("%+v from a released server: %v", f, err)
+		}
+		if runs, err := serve(t, fakeArchive{runs: 1}).Runs(t.Context(), f); len(runs) != 1 || err != nil {
+			t.Errorf("%+v: %d runs, %v", f, len(runs), err)
+		}
+	}
+}

@@ -63,9 +63,11 @@ type response struct {
 	Events []corev1.Event          `json:"events,omitempty"`
 	Log    []byte                  `json:"log,omitempty"`
 
-	// Selects means that the server knows Filter.Labels and Filter.Order. An earlier version ignores them.
+	// Selects means that the server has applied Filter.Labels and Filter.Order. An earlier version ignores them.
 	Selects bool `json:"selects,omitempty"`
 }
+
+func needsSelects(f archive.Filter) bool { return f.Labels != "" || f.Order != archive.Newest }
 
 // reasonHeader names the sentinel of an error response, whose body is the message.
 const reasonHeader = "X-Drover-Reason"

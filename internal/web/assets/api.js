@@ -26,8 +26,8 @@ export async function request(url, init = {}) {
   const response = await fetch(url, { ...init, headers }).catch(() => {
     throw new Error('The dashboard server is not responding. Is it still running?');
   });
-  if (!response.ok && response.status !== 304) throw new ResponseError(response.status, (await response.text()).trim() || response.statusText);
-  return response;
+  if (response.ok || response.status === 304) return response;
+  throw new ResponseError(response.status, (await response.text()).trim() || response.statusText);
 }
 
 /** After this long, a response is requested without its tag, so that drover-server checks all permissions again. */

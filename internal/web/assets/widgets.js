@@ -42,7 +42,7 @@ export const runBadge = (run) => badge(stateOf(run));
 export function causeCell({ cause, discardedWrites, lostLogs, diagnosis }) {
   const failures = diagnosis?.state === 'retrying' && diagnosis.failures;
   return [inZone(cause), !!failures && h('small', {}, failures, failures > 1 ? ' failures so far' : ' failure so far'),
-    discardedWrites && h('small', {}, 'Files that it wrote were discarded'), !!lostLogs && h('small', {}, 'Log lost')];
+    discardedWrites && h('small', {}, 'Files that it wrote were discarded'), !!lostLogs && h('small', {}, 'Log incomplete')];
 }
 
 /** @param {Run} run */

@@ -170,7 +170,9 @@ func (f *follower) observeEvent(key string, value []byte) func(*archive.Tx) erro
 	if !bytes.Contains(value, []byte(corev1.EventTypeWarning)) || decode(value, &e) != nil { // most events need not be decoded
 		return nil
 	}
-	f.cached[key] = &corev1.Event{ObjectMeta: metav1.ObjectMeta{Namespace: e.Namespace, UID: e.UID}, InvolvedObject: e.InvolvedObject, Type: e.Type}
+	f.cached[key] = &corev1.Event{
+		ObjectMeta: metav1.ObjectMeta{Namespace: e.Namespace, UID: e.UID}, InvolvedObject: e.InvolvedObject, Type: e.Type,
+	}
 	return f.warnings.Observe(&e, false)
 }
 

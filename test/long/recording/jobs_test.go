@@ -66,7 +66,7 @@ func awaitRecorded(tb testing.TB, c *testcluster.Cluster, db database, count int
 			return ""
 		})
 		current, _ := r.Runs(ctx, archive.Filter{UID: run.UID})
-		marked := current[0].LostLogs == 1 && (errors.Is(err, archive.ErrLogLost) || strings.Contains(log, "may have been lost"))
+		marked := current[0].LostLogs == 1 && (errors.Is(err, archive.ErrLogLost) || strings.Contains(log, podlogs.NoticePrefix))
 		if marked {
 			lost++
 		}

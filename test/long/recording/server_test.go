@@ -78,11 +78,17 @@ type server struct {
 
 func startServer(tb testing.TB, c *testcluster.Cluster, db database, args ...string) *server {
 	tb.Helper()
+	return startServerFrom(tb, filepath.Dir(testcluster.Binary(tb)), c, db, args...)
+}
+
+// startServerFrom starts the drover-server in a directory.
+func startServerFrom(tb testing.TB, bin string, c *testcluster.Cluster, db database, args ...string) *server {
+	tb.Helper()
 	log, err := os.CreateTemp(tb.TempDir(), "log")
 	must(tb, err)
 	defer log.Close()
 	args = append(append(args, db.flags...), "--kubeconfig", c.Kubeconfig, "--listen", "127.0.0.1:0", "--metrics-listen=")
-	s := &server{Cmd: exec.Command(filepath.Join(filepath.Dir(testcluster.Binary(tb)), "drover-server"), args...)}
+	s := &server{Cmd: exec.Command(filepath.Join(bin, "drover-server"), args...)}
 	s.Stderr, s.SysProcAttr = log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	must(tb, s.Start())
 	tb.Cleanup(func() {
@@ -105,6 +111,12 @@ func startServer(tb testing.TB, c *testcluster.Cluster, db database, args ...str
 func (s *server) kill() {
 	s.Process.Kill()
 	s.Wait()
+}
+
+func (s *server) stop(tb testing.TB) {
+	tb.Helper()
+	must(tb, s.Process.Signal(syscall.SIGTERM))
+	must(tb, s.Wait())
 }
 
 func (s *server) get(token, path string, into any) error {

@@ -7,6 +7,7 @@ spec:
   schedule: "0 0 29 2 *"
   suspend: true
   jobTemplate:
+    metadata: {labels: {team: data}}
     spec:
       template:
         spec:

@@ -32,7 +32,8 @@ func TestSignInAndNotices(t *testing.T) {
 		"session": `{"user":"oidc:ada@example.com","cluster":"production","pageSize":50,"archive":true,"warnings":["the disk is full"]}`,
 		"runs": `{"total":10000,"atLeast":true,"gaps":[{"from":"2026-01-01T02:00:00Z","to":"2026-01-01T03:00:00Z","reason":"the recorder was down"}],
 			"runs":[{"kind":"job","namespace":"etl","name":"load","state":"succeeded","start":"2026-01-01T01:00:00Z","lostLogs":1}]}`,
-		"detail": `{"kind":"job","name":"load","state":"succeeded","containers":[],"attempts":[{"pod":"p","container":"c","state":"succeeded"}]}`,
+		"detail": `{"kind":"job","name":"load","state":"succeeded","containers":[],"events":[],
+			"attempts":[{"pod":"p","container":"c","state":"succeeded"}]}`,
 	}
 	mux.HandleFunc("/api/{name}", func(w http.ResponseWriter, r *http.Request) {
 		switch name := r.PathValue("name"); {

@@ -23,7 +23,10 @@ func (f *fixture) testDocumentedPermissions(t *testing.T, run deletedRun) {
 }
 
 func (f *fixture) testIdentityWarnings(t *testing.T) {
-	overage := f.provider.IDToken("grace", map[string]any{"_claim_names": map[string]string{"groups": "src1"}})
+	overage := f.provider.IDToken("grace", map[string]any{
+		"_claim_names":   map[string]string{"groups": "src1"},
+		"_claim_sources": map[string]any{"src1": map[string]string{"endpoint": "https://graph.invalid/getMemberObjects"}},
+	})
 	want(t, send(t, "GET", f.url+"/api/session", "", bearer(overage)), `^200 .*left your groups out`)
 
 	config, err := clientcmd.LoadFromFile(f.Kubeconfig)

@@ -18,7 +18,6 @@ import (
 	"k8s.io/apimachinery/pkg/watch"
 
 	"github.com/drover-dev/drover/internal/archive"
-	"github.com/drover-dev/drover/internal/core/job"
 	"github.com/drover-dev/drover/internal/podlogs"
 )
 
@@ -230,7 +229,7 @@ func TestTerminationMessageOfAnOptedOutJobIsNotStored(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.start()
 		for retain, want := range map[string]string{"true": "output", "false": ""} {
-			r := w.launch(retain, func(j *batchv1.Job) { j.Annotations = map[string]string{job.RetainFailedLogsAnnotation: retain} })
+			r := w.launch(retain, func(j *batchv1.Job) { j.Annotations = map[string]string{"drover.dev/retain-failed-logs": retain} })
 			r.pod.Status.Phase, r.pod.Status.ContainerStatuses[0].State = corev1.PodFailed, exited(1)
 			r.pod.Status.ContainerStatuses[0].State.Terminated.Message = "output"
 			w.write(watch.Modified, r.pod)

@@ -93,7 +93,10 @@ func TestManyGroupsSignInBehindNginx(t *testing.T) {
 			await(t, func() string { text, _ := get(external + "/readyz"); return strings.TrimPrefix(text, "200 ok\n") })
 			for want, claims := range map[string]map[string]any{
 				`^200 .*"namespaces":\["default"\]`: {"groups": groups},
-				`^200 .*left your groups out`:       {"_claim_names": map[string]string{"groups": "src1"}},
+				`^200 .*left your groups out`: {
+					"_claim_names":   map[string]string{"groups": "src1"},
+					"_claim_sources": map[string]any{"src1": map[string]string{"endpoint": "https://graph.invalid/getMemberObjects"}},
+				},
 			} {
 				provider.SetUser("grace", claims)
 				_, form := get(external + "/auth/login?next=" + url.QueryEscape("/#/runs"))

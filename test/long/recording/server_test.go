@@ -12,6 +12,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"syscall"
 	"testing"
 	"time"
@@ -87,7 +88,7 @@ func startServerFrom(tb testing.TB, bin string, c *testcluster.Cluster, db datab
 	log, err := os.CreateTemp(tb.TempDir(), "log")
 	must(tb, err)
 	defer log.Close()
-	args = append(append(args, db.flags...), "--kubeconfig", c.Kubeconfig, "--listen", "127.0.0.1:0", "--metrics-listen=")
+	args = slices.Concat([]string{"--kubeconfig", c.Kubeconfig, "--listen", "127.0.0.1:0", "--metrics-listen="}, db.flags, args)
 	s := &server{Cmd: exec.Command(filepath.Join(bin, "drover-server"), args...)}
 	s.Stderr, s.SysProcAttr = log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	must(tb, s.Start())

@@ -3,6 +3,7 @@
 package recording
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -17,7 +18,6 @@ import (
 	"github.com/chromedp/chromedp"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/rest"
-	"k8s.io/client-go/tools/clientcmd"
 
 	"github.com/drover-dev/drover/internal/testutil/testcluster"
 )
@@ -25,12 +25,10 @@ import (
 // countRequests returns a kubeconfig for a proxy in front of the API server, and the number of requests that it has passed on.
 func countRequests(tb testing.TB, c *testcluster.Cluster) (kubeconfig string, count *atomic.Int64) {
 	tb.Helper()
-	config, err := clientcmd.BuildConfigFromFlags("", c.Kubeconfig)
-	must(tb, err)
-	target, err := url.Parse(config.Host)
+	target, err := url.Parse(c.Config.Host)
 	must(tb, err)
 	proxy := httputil.NewSingleHostReverseProxy(target)
-	proxy.Transport, err = rest.TransportFor(config)
+	proxy.Transport, err = rest.TransportFor(c.Config)
 	must(tb, err)
 	count = &atomic.Int64{}
 	front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -42,6 +40,20 @@ func countRequests(tb testing.TB, c *testcluster.Cluster) (kubeconfig string, co
 	const text = `{current-context: c, contexts: [{name: c, context: {cluster: c}}], clusters: [{name: c, cluster: {server: %q}}]}`
 	must(tb, os.WriteFile(kubeconfig, fmt.Appendf(nil, text, front.URL), 0o600))
 	return kubeconfig, count
+}
+
+// awaitPolls waits until a page has refreshed itself n more times.
+func awaitPolls(tb testing.TB, tab context.Context, n int) {
+	tb.Helper()
+	_, err := chromedp.Run(tab, chromedp.Evaluate[bool]("!performance.clearResourceTimings()"))
+	must(tb, err)
+	await(tb, func() string {
+		const count = "performance.getEntriesByType('resource').filter(e => e.name.includes('/api/session')).length"
+		if polls, err := chromedp.Run(tab, chromedp.Evaluate[int](count)); polls < n {
+			return fmt.Sprint(polls, " polls ", err)
+		}
+		return ""
+	})
 }
 
 // BenchmarkIdlePage counts drover-server's requests to the API server while Chromium shows a page and nothing changes.
@@ -74,11 +86,11 @@ func BenchmarkIdlePage(b *testing.B) {
 			}
 			return ""
 		})
-		time.Sleep(20 * time.Second) // the page's watches start
+		awaitPolls(b, tab, 10) // the page's watches start
 		b.Run(page[0], func(b *testing.B) {
 			before := requests.Load()
 			for b.Loop() {
-				time.Sleep(time.Minute)
+				awaitPolls(b, tab, 30) // a minute
 			}
 			b.ReportMetric(float64(requests.Load()-before)/b.Elapsed().Seconds(), "requests/s")
 		})

@@ -92,6 +92,8 @@ var sqliteDialect = &Dialect{
 			return ErrDamaged
 		case primary == sqlite3.SQLITE_FULL, code == sqlite3.SQLITE_IOERR_SHMSIZE, errors.Is(err, syscall.ENOSPC):
 			return ErrFull
+		case code == sqlite3.SQLITE_CONSTRAINT_TRIGGER: // the schema's triggers reject no data, so the record is not at fault
+			return nil
 		case primary == sqlite3.SQLITE_CONSTRAINT, primary == sqlite3.SQLITE_TOOBIG, primary == sqlite3.SQLITE_MISMATCH:
 			return ErrRejected
 		}

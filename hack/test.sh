@@ -51,7 +51,7 @@ precompile() {
 	for module in . standalone; do
 		(cd $module && go list "$toolexec" -race -test -deps -export $(race_packages)) || true
 	done
-	for release in 528fb0f 7fc41fb; do
+	for release in 528fb0f 7fc41fb 4c8c9ba; do
 		nice -n 19 hack/build-release.sh $release || true
 	done
 }

@@ -5,6 +5,9 @@ package upgrade
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
 	"k8s.io/apimachinery/pkg/util/wait"
 
 	"github.com/drover-dev/drover/internal/testutil/testcluster"
@@ -21,8 +25,9 @@ import (
 
 // The released commits.
 const (
-	firstRelease = "528fb0f"
-	lastRelease  = "7fc41fb" // has every command and flag of the first
+	firstRelease  = "528fb0f"
+	secondRelease = "7fc41fb"
+	lastRelease   = "4c8c9ba" // has every command and flag of the others
 )
 
 // binaries returns the directories of the released and the current binaries.
@@ -94,12 +99,12 @@ func TestDataOfTheFirstReleaseOpensWhole(t *testing.T) {
 	upgrade(t, firstRelease, "up --detach", func(*cluster, string) {})
 }
 
-func TestDataOfTheLastReleaseOpensWhole(t *testing.T) {
+func TestDataOfTheSecondReleaseOpensWhole(t *testing.T) {
 	t.Parallel()
 	const up = "up --detach --port 0 --resolv-conf /dev/null"
 	var released cluster
 	var work, history string
-	c := upgrade(t, lastRelease, up, func(c *cluster, dir string) {
+	c := upgrade(t, secondRelease, up, func(c *cluster, dir string) {
 		released, work = *c, dir
 		c.drover("backup " + work + "/backup.tar.gz")
 		c.apply("backfill.yaml", work)
@@ -111,9 +116,7 @@ func TestDataOfTheLastReleaseOpensWhole(t *testing.T) {
 		c.await("kubectl get cronjob tick -o jsonpath={.metadata.annotations}", "drover.dev/ledger")
 		history = c.drover("history cronjob/tick -o json")
 	})
-	if now := c.drover("history cronjob/tick -o json"); now != history {
-		t.Errorf("the run history changed from\n%s\nto\n%s", history, now)
-	}
+	c.wantHistory("cronjob/tick", history)
 
 	// The backfill continues, and the released CLI can follow it and request another.
 	released.await("backfill report", "backfill 2: 5 succeeded, 0 failed, 0 active, 0 pending")
@@ -132,6 +135,56 @@ func TestDataOfTheLastReleaseOpensWhole(t *testing.T) {
 	c.drover(up)
 	c.await("logs job/failed", "retained output")
 	c.await("history cronjob/tick", `started +tick-`)
+}
+
+func TestDataOfTheLastReleaseOpensWhole(t *testing.T) {
+	t.Parallel()
+	var released cluster
+	var work, history string
+	c := upgrade(t, lastRelease, "up --detach --port 0 --resolv-conf /dev/null", func(c *cluster, dir string) {
+		released, work = *c, dir
+		c.apply("backfill.yaml", work)
+		c.apply("step.yaml", work)
+		c.drover("backfill report --dates 2024-12-01 --wait")
+		// The upgrade finds both steps in the middle of a backfill: one day of the first is running, and the second waits for it.
+		c.drover("backfill publish --dates 2025-01-01..2025-01-04 --with-upstream")
+		c.await("backfill report", "2 succeeded, 0 failed, 1 active, 1 pending")
+		c.await("backfill publish", "2 succeeded, 0 failed, 0 active, 2 pending")
+		c.await("kubectl get pods -l backfill=report --field-selector=status.phase=Running -o name", "pod/report-")
+		c.await("kubectl get cronjob tick -o jsonpath={.metadata.annotations}", "drover.dev/ledger")
+		history = c.drover("history cronjob/tick -o json")
+	})
+	c.wantHistory("cronjob/tick", history)
+
+	// The backfills continue, and the released CLI can follow them. An upstream result from before the upgrade releases a step.
+	released.await("backfill publish", "4 succeeded, 0 failed, 0 active, 0 pending")
+	released.drover("backfill publish --dates 2024-12-01 --wait")
+	released.await("history cronjob/tick", `started +tick-`)
+	c.await("backfill report --dates 2025-01-01..2025-01-04", "covered by an earlier backfill|already")
+	for file, want := range map[string]string{
+		"backfilled": "2024-12-01 2025-01-01 2025-01-02 2025-01-03 2025-01-04 ",
+		"published":  "2025-01-01 2025-01-02 2025-01-03 2025-01-04 2024-12-01 ",
+	} {
+		if got, _ := os.ReadFile(filepath.Join(work, file)); strings.ReplaceAll(string(got), "T06:00:00Z\n", " ") != want {
+			t.Errorf("%s:\n%swant each of %s", file, got, want)
+		}
+	}
+}
+
+// wantHistory checks that "history -o json" has the rows that a release printed, with all of their fields. It may add fields.
+func (c *cluster) wantHistory(cronJob, released string) {
+	c.t.Helper()
+	var want, got []map[string]any
+	current := c.drover("history " + cronJob + " -o json")
+	if err := errors.Join(json.Unmarshal([]byte(released), &want), json.Unmarshal([]byte(current), &got)); err != nil {
+		c.t.Fatal(err)
+	}
+	for i := range min(len(want), len(got)) {
+		maps.DeleteFunc(got[i], func(field string, _ any) bool { return want[i][field] == nil })
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		c.t.Errorf("the run history (-released +current):\n%s", diff)
+	}
 }
 
 // upgrade starts workloads with a release, calls prepare, and checks them after a restart with the current binary. Pods wait until
@@ -236,7 +289,9 @@ func TestReleasedCommandsAndFlagsStillExist(t *testing.T) {
 	for _, name := range []string{"drover", "vcctl", "vsub", "vjobs", "vqueues", "vcancel", "vsuspend", "vresume"} {
 		compare(link(released, name), link(current, name))
 	}
-	compare(released+"/drover-controller", current+"/drover-controller")
+	for _, name := range []string{"drover-controller", "drover-server", "kubectl-drover"} {
+		compare(filepath.Join(released, name), filepath.Join(current, name))
+	}
 	if checked < 200 {
 		t.Errorf("only %d flags were found in the help of the release", checked)
 	}

@@ -18,7 +18,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/drover-dev/drover/internal/archive/spool"
-	"github.com/drover-dev/drover/internal/core/job"
+	"github.com/drover-dev/drover/internal/core/run"
 	"github.com/drover-dev/drover/internal/podlogs"
 )
 
@@ -29,7 +29,7 @@ func KeepsLogs(pod *corev1.Pod) bool { return spool.KeepsLogs(pod) }
 // log was not kept, and also ErrLogLost if it should have been. An incomplete log has notices.
 func (r *Reader) Log(ctx context.Context, pod *corev1.Pod, container string, previous bool, o podlogs.Options, out io.Writer) error {
 	if !KeepsLogs(pod) {
-		return fmt.Errorf("%w: %s is false", ErrLogUnavailable, job.RetainFailedLogsAnnotation)
+		return fmt.Errorf("%w: %s is false", ErrLogUnavailable, run.RetainFailedLogsAnnotation)
 	}
 	if r.isView {
 		if _, err := r.Pod(ctx, pod.UID); errors.Is(err, ErrNotFound) {

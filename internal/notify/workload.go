@@ -77,7 +77,7 @@ type workload struct {
 
 	runs     string // from which attempts were decoded
 	attempts []record.Attempt
-	needs  []pipeline.Dependency
+	needs    []pipeline.Dependency
 }
 
 func (w *workload) reference() *corev1.ObjectReference {

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strconv"
 	"sync"
 
 	"github.com/dustin/go-humanize/english"
@@ -20,7 +19,7 @@ import (
 	"github.com/drover-dev/drover/internal/archive"
 	"github.com/drover-dev/drover/internal/cli/cmdutil"
 	"github.com/drover-dev/drover/internal/core/diagnosis"
-	"github.com/drover-dev/drover/internal/core/job"
+	"github.com/drover-dev/drover/internal/core/run"
 	"github.com/drover-dev/drover/internal/query"
 	"github.com/drover-dev/drover/internal/query/workload"
 )
@@ -42,8 +41,8 @@ func printLogs(ctx context.Context, o *logsOptions, src *query.Source, w *query.
 	}
 	if len(selected.sources) == 0 && w.Archived && (!o.Failed || w.State != query.Succeeded) {
 		why := "the run archive has no matching logs"
-		if !keepsFailedLogs(w.Object) {
-			why += ", because " + job.RetainFailedLogsAnnotation + " is false"
+		if !run.RetainsLogs(w.Object) {
+			why += ", because " + run.RetainFailedLogsAnnotation + " is false"
 		}
 		return &cmdutil.Error{Err: errors.New("not found: it was deleted, and " + why), Code: cmdutil.ExitDeleted}
 	}
@@ -52,11 +51,6 @@ func printLogs(ctx context.Context, o *logsOptions, src *query.Source, w *query.
 	}
 	many := len(selected.sources) > 1 || w.Kind == workload.JobFlow || o.Ref.Kind.ManyPods(w.Object)
 	return selected.print(ctx, o, src, newLogOutput(o.Factory, ptr.Deref(o.Prefix, many)))
-}
-
-func keepsFailedLogs(o workload.Object) bool {
-	keeps, err := strconv.ParseBool(o.GetAnnotations()[job.RetainFailedLogsAnnotation])
-	return keeps || err != nil
 }
 
 // add appends the pods of w.

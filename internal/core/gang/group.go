@@ -12,8 +12,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/apis/volcano/scheduling"
+	"github.com/drover-dev/drover/internal/core/run"
 )
 
 // Group is a PodGroup and what admission needs to know about it from other objects.
@@ -241,7 +241,7 @@ func OwnerName(o metav1.Object) string {
 
 // JobOf returns the reference to the Volcano Job that controls o, or nil.
 func JobOf(o metav1.Object) *metav1.OwnerReference {
-	if ref := metav1.GetControllerOfNoCopy(o); ref != nil && ref.Kind == "Job" && ref.APIVersion == batch.GroupVersion.String() {
+	if ref := metav1.GetControllerOfNoCopy(o); run.KindOfReference(ref) == run.KindVolcanoJob {
 		return ref
 	}
 	return nil

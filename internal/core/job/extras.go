@@ -33,8 +33,6 @@ const (
 	OOMRetryAnnotation = "drover.dev/oom-retry"
 	// AvoidFailedNodesAnnotation set to "true" makes new pods prefer other nodes than the last three on which pods failed.
 	AvoidFailedNodesAnnotation = "drover.dev/avoid-failed-nodes"
-	// RetainFailedLogsAnnotation sets whether a standalone node keeps the logs of deleted failed pods; default "true".
-	RetainFailedLogsAnnotation = run.RetainFailedLogsAnnotation
 )
 
 // known lists Drover's annotations for Jobs. Others with its prefix are reported as typos.

@@ -18,6 +18,7 @@ import (
 	"k8s.io/client-go/util/retry"
 
 	"github.com/drover-dev/drover/internal/core/cronjob/spec"
+	"github.com/drover-dev/drover/internal/core/run"
 )
 
 // Client sends the requests. Errors are those of client-go.
@@ -52,8 +53,8 @@ func (c Client) StopJob(ctx context.Context, namespace, name string, uid types.U
 // RecordStart makes the status of the CronJob that controls j show it, for the commands that act while Drover may be down. The built-in
 // controller of Kubernetes 1.34 does not record a Job that it has not created, and starts that time as soon as the name is free.
 func (c Client) RecordStart(ctx context.Context, j *batchv1.Job) error {
-	owner := metav1.GetControllerOfNoCopy(j)
-	if owner == nil || owner.Kind != "CronJob" || owner.APIVersion != batchv1.SchemeGroupVersion.String() {
+	owner := run.OwnerOf(j)
+	if owner.Kind != run.KindCronJob {
 		return nil
 	}
 	crons := c.Kube.BatchV1().CronJobs(j.Namespace)

@@ -29,21 +29,23 @@ const (
 var errNodeDown = apierrors.NewInternalError(errors.New("connection refused"))
 
 // onLog changes the log of the current attempt.
-func (r *run) onLog(change func(*containerLog)) *run {
+func (r *startedJob) onLog(change func(*containerLog)) *startedJob {
 	r.do(func() { change(r.logOf(logKey{r.pod.UID, r.pod.Status.ContainerStatuses[0].RestartCount})) })
 	synctest.Wait()
 	return r
 }
 
-func (r *run) rotate() *run { return r.onLog(func(l *containerLog) { l.current = len(l.records) }) }
+func (r *startedJob) rotate() *startedJob {
+	return r.onLog(func(l *containerLog) { l.current = len(l.records) })
+}
 
-func (r *run) after(d time.Duration) *run {
+func (r *startedJob) after(d time.Duration) *startedJob {
 	time.Sleep(d)
 	return r
 }
 
 // printMany prints numbered lines of 1,000 bytes.
-func (r *run) printMany(n int) *run {
+func (r *startedJob) printMany(n int) *startedJob {
 	return r.onLog(func(l *containerLog) {
 		for i := range n {
 			l.records = append(l.records, record{at: time.Now().Add(time.Duration(i)), text: fmt.Sprintf("%0999d\n", i)})

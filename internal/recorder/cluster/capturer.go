@@ -13,15 +13,15 @@ import (
 	typedcorev1 "k8s.io/client-go/kubernetes/typed/core/v1"
 
 	"github.com/drover-dev/drover/internal/archive"
-	"github.com/drover-dev/drover/internal/core/job"
 	"github.com/drover-dev/drover/internal/core/podstate"
+	"github.com/drover-dev/drover/internal/core/run"
 	"github.com/drover-dev/drover/internal/recorder"
 )
 
 // maxLogFetches limits the concurrent requests that do not follow a log.
 const maxLogFetches = 40
 
-const noteOptedOut = job.RetainFailedLogsAnnotation + " is false"
+const noteOptedOut = run.RetainFailedLogsAnnotation + " is false"
 
 // capturer decides when the log of each container is read. It is safe for concurrent use.
 type capturer struct {

@@ -25,7 +25,7 @@ import (
 	"k8s.io/client-go/rest"
 
 	"github.com/drover-dev/drover/internal/archive"
-	"github.com/drover-dev/drover/internal/core/job"
+	"github.com/drover-dev/drover/internal/core/run"
 	"github.com/drover-dev/drover/internal/podlogs"
 	"github.com/drover-dev/drover/internal/recorder"
 )
@@ -95,8 +95,8 @@ func newMeta(name string) metav1.ObjectMeta {
 	return metav1.ObjectMeta{Namespace: "ns", Name: name, UID: types.UID(name), CreationTimestamp: metav1.Now()}
 }
 
-// run is a Job with one pod.
-type run struct {
+// startedJob is a Job with one pod.
+type startedJob struct {
 	*world
 	job *batchv1.Job
 	pod *corev1.Pod
@@ -105,12 +105,12 @@ type run struct {
 func ttlZero(j *batchv1.Job) { j.Spec.TTLSecondsAfterFinished = new(int32(0)) }
 
 // launch starts a run that prints its name.
-func (w *world) launch(name string, options ...func(*batchv1.Job)) *run {
+func (w *world) launch(name string, options ...func(*batchv1.Job)) *startedJob {
 	return w.launchSilently(name, options...).print(name)
 }
 
-func (w *world) launchSilently(name string, options ...func(*batchv1.Job)) *run {
-	r := &run{w, &batchv1.Job{ObjectMeta: newMeta(name)}, &corev1.Pod{ObjectMeta: newMeta(name + "-pod")}}
+func (w *world) launchSilently(name string, options ...func(*batchv1.Job)) *startedJob {
+	r := &startedJob{w, &batchv1.Job{ObjectMeta: newMeta(name)}, &corev1.Pod{ObjectMeta: newMeta(name + "-pod")}}
 	r.job.Spec.Template.Spec.RestartPolicy = corev1.RestartPolicyNever
 	for _, option := range options {
 		option(r.job)
@@ -126,7 +126,7 @@ func (w *world) launchSilently(name string, options ...func(*batchv1.Job)) *run 
 	return r
 }
 
-func (r *run) print(line string) *run {
+func (r *startedJob) print(line string) *startedJob {
 	return r.onLog(func(l *containerLog) { l.records = append(l.records, record{at: time.Now(), text: line + "\n"}) })
 }
 
@@ -139,7 +139,7 @@ func exited(code int32) corev1.ContainerState {
 }
 
 // finish completes the run. With vanish, the recorder gets no chance to request the log.
-func (r *run) finish(vanish bool) *run {
+func (r *startedJob) finish(vanish bool) *startedJob {
 	state := &r.pod.Status.ContainerStatuses[0].State
 	started := state.Running.StartedAt
 	r.pod.Status.Phase, *state = corev1.PodSucceeded, exited(0)
@@ -155,7 +155,7 @@ func (r *run) finish(vanish bool) *run {
 	return r
 }
 
-func (r *run) remove() {
+func (r *startedJob) remove() {
 	r.write(watch.Deleted, r.job)
 	r.write(watch.Deleted, r.pod)
 }
@@ -215,7 +215,7 @@ func TestLogsOfPodsThatVanishAreFollowed(t *testing.T) {
 func TestOptOutOnTheJobIsRespected(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.start()
-		optOut := func(j *batchv1.Job) { j.Annotations = map[string]string{job.RetainFailedLogsAnnotation: "false"} }
+		optOut := func(j *batchv1.Job) { j.Annotations = map[string]string{run.RetainFailedLogsAnnotation: "false"} }
 		w.launch("private", ttlZero, optOut).finish(false)
 		late := w.launch("late", ttlZero)
 		optOut(late.job)

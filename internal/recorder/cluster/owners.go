@@ -5,7 +5,6 @@ package cluster
 import (
 	"maps"
 	"slices"
-	"strconv"
 	"sync"
 	"time"
 
@@ -17,6 +16,7 @@ import (
 	"github.com/drover-dev/drover/internal/apis/volcano/batch"
 	"github.com/drover-dev/drover/internal/apis/volcano/flow"
 	"github.com/drover-dev/drover/internal/core/job"
+	"github.com/drover-dev/drover/internal/core/run"
 )
 
 const (
@@ -49,15 +49,11 @@ type logPolicy struct {
 
 func newOwners() *owners { return &owners{byUID: map[types.UID]owner{}} }
 
-func isPodOfRun(pod metav1.Object) bool {
-	ref := metav1.GetControllerOfNoCopy(pod)
-	return ref != nil && ref.Kind == "Job" && (ref.APIVersion == "batch/v1" || ref.APIVersion == batch.GroupVersion.String())
-}
+func isPodOfRun(pod metav1.Object) bool { return run.OwnerOf(pod).IsJob() }
 
 func (o *owners) observe(h *workloadHandler, e event) {
 	// Only Drover's controllers copy the annotation to pods.
-	keep, err := strconv.ParseBool(e.object.GetAnnotations()[job.RetainFailedLogsAnnotation])
-	entry := owner{handler: h, excludesLogs: err == nil && !keep, deletesAtOnce: deletesAtOnce(e.object), deletedAt: e.deletedAt}
+	entry := owner{handler: h, excludesLogs: !run.RetainsLogs(e.object), deletesAtOnce: deletesAtOnce(e.object), deletedAt: e.deletedAt}
 	if ref := metav1.GetControllerOfNoCopy(e.object); ref != nil {
 		entry.parent = ref.UID
 	}
@@ -114,6 +110,6 @@ func (o *owners) forgetDeleted() {
 func (o *owners) policy(pod *corev1.Pod) logPolicy {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	run, known := o.byUID[metav1.GetControllerOfNoCopy(pod).UID]
-	return logPolicy{known: known, exclude: run.excludesLogs, urgent: !known || run.deletesAtOnce || o.byUID[run.parent].deletesAtOnce}
+	own, known := o.byUID[metav1.GetControllerOfNoCopy(pod).UID]
+	return logPolicy{known: known, exclude: own.excludesLogs, urgent: !known || own.deletesAtOnce || o.byUID[own.parent].deletesAtOnce}
 }

@@ -26,7 +26,7 @@ var (
 	seeds    = flag.String("seeds", "1,2,3", "seeds of the soak test, separated by commas; each has its own cluster")
 	duration = flag.Duration("duration", 30*time.Minute, "how long the soak test acts on each cluster")
 	previous = flag.String("previous", "4c8c9ba", "the release to which the soak test rolls back")
-	repairs  = flag.Bool("repairs", false, "the user also reruns and triggers past times, and edits, replaces and recreates pipeline steps")
+	repairs  = flag.Bool("repairs", true, "the user also reruns and triggers past times, and edits, replaces and recreates pipeline steps")
 )
 
 // maxDuration keeps every run within the 50 entries of a CronJob's history.
@@ -86,7 +86,7 @@ type cron struct {
 	pauseAnnotated bool    // it was paused or adopted through drover.dev/suspend, and not only spec.suspend
 	requests       map[time.Time][]request
 	fillIns        map[time.Time][]request // "backfill --with-upstream" of a later step, which asks only for a run that has not succeeded
-	erased         []row // its history before each replace
+	erased         []row                   // its history before each replace
 	erasedAt       time.Time
 }
 

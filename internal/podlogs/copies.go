@@ -96,9 +96,12 @@ func (c Copies) Read(ctx context.Context, pod *corev1.Pod, o corev1.PodLogOption
 // merge writes the node's lines between the archived ones that are older and newer.
 func (c Copies) merge(ctx context.Context, pod *corev1.Pod, o corev1.PodLogOptions, archived []line, w *lineWriter) error {
 	var all []line
-	emit := w.write
-	if o.TailLines != nil { // each copy has up to that many
-		emit = func(l line) error { all = append(all, l); return nil }
+	emit := func(l line) error {
+		if o.TailLines == nil {
+			return w.write(l)
+		}
+		all = append(all, l) // each copy has up to that many
+		return nil
 	}
 	var newest time.Time
 	err := c.readNode(ctx, pod, o, func(l line) error {

@@ -131,7 +131,7 @@ func (u *usage) report(b *testing.B) {
 		total += n
 	}
 	for _, team := range teams {
-		b.ReportMetric(100*u.byQueue[team.name]/total, fmt.Sprint("%share-of-weight-", team.weight))
+		b.ReportMetric(100*u.byQueue[team.name]/total, fmt.Sprintf("%%share-of-weight-%d", team.weight))
 	}
 }
 

@@ -525,7 +525,7 @@ func (c *cycle) commit() (changed []string) {
 			}
 			*why += "; it does not preempt, because admission cannot evaluate its " + e.unknown
 		}
-		if d.Attempts = d.attempts.text(); e.previous.Preempting && !d.Preempting {
+		if d.Attempts = d.text(); e.previous.Preempting && !d.Preempting {
 			c.wake(c.now) // its guard ends
 		}
 		if d.Admitted {

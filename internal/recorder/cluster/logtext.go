@@ -131,7 +131,7 @@ func (t *logText) read(body io.Reader, life lifetime, strict bool) (p progress, 
 		switch {
 		case len(raw) == 0, !stamped && isBroken(readErr):
 			return p, unlessEOF(readErr)
-		case !stamped && !(seeking && hasMore):
+		case !stamped && (!seeking || !hasMore):
 			return p, unexpected(raw)
 		case seeking && at.Before(t.newest): // also the rest of a line that began before sinceTime, which has no timestamp
 		case seeking && at.After(t.newest), t.isEmpty():

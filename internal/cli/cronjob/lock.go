@@ -129,7 +129,7 @@ func (l cronLock) renew(ctx context.Context, lease *coordinationv1.Lease) bool {
 		if ctx.Err() != nil {
 			return true
 		}
-		// An update would conflict for good once the response to one was lost. The UID keeps the patch from another command's Lease.
+		// An update would always conflict once the response to one was lost. The UID keeps the patch from another command's Lease.
 		patch := fmt.Appendf(nil, `{"metadata":{"uid":%q},"spec":{"renewTime":%q}}`, lease.UID, now.UTC().Format(metav1.RFC3339Micro))
 		request, cancel := context.WithTimeout(ctx, lockRenewDeadline-now.Sub(renewed))
 		_, err := l.leases.Patch(request, l.name, types.MergePatchType, patch, metav1.PatchOptions{FieldManager: cmdutil.FieldManager})

@@ -267,7 +267,7 @@ func TestTheRecordOfADeletedStepIsKeptForSevenDays(t *testing.T) {
 			w.finish("extract", due, batchv1.JobComplete)
 			w.deleteCronJob("extract")
 			w.pass(3 * day)
-			w.stopped(0, nil) // a restart must not begin the seven days anew
+			w.stopped(0, nil) // a restart must not restart the seven days
 			w.pass(tc.absent - 3*day)
 			kept := false
 			for _, h := range w.histories.All() {

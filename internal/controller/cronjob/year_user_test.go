@@ -280,7 +280,7 @@ func (y *year) userCancels(*modelRun) bool {
 	return true
 }
 
-// userDeletesJob deletes a running Job, whose result nobody will see. During an outage it must be one that the controller has seen.
+// userDeletesJob deletes a running Job, whose result is never seen. During an outage it must be one that the controller has seen.
 func (y *year) userDeletesJob(*modelRun) bool {
 	var running []*modelAttempt
 	for _, s := range y.steps {

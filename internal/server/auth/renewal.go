@@ -124,7 +124,7 @@ func (c *oidcClient) refresh(ctx context.Context, old *oidcLogin) (*oidcLogin, e
 	return login, err
 }
 
-// isRejection reports whether the token endpoint has denied a request for good (RFC 6749, section 5.2).
+// isRejection reports whether the token endpoint has permanently denied a request (RFC 6749, section 5.2).
 func isRejection(err error) bool {
 	e, ok := errors.AsType[*oauth2.RetrieveError](err)
 	if !ok || e.ErrorCode == "temporarily_unavailable" || e.ErrorCode == "server_error" {

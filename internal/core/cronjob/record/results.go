@@ -40,7 +40,7 @@ func (r *Results) At(due time.Time) RunState {
 	return ""
 }
 
-// Set replaces the state of a run. One that is still running is stored as unknown, in case nobody sees it finish.
+// Set replaces the state of a run. One that is still running is stored as unknown, in case its end is never seen.
 func (r *Results) Set(due time.Time, state RunState) {
 	if state == RunRunning {
 		state = RunUnknown

@@ -24,6 +24,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
+	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/tools/clientcmd"
 
 	"github.com/drover-dev/drover/internal/kubeclient/volcano/client"
@@ -36,19 +37,20 @@ const (
 	simulatedLabel = "example.com/simulated"
 )
 
-// cluster is a "drover up" and at most one controller process.
+// cluster is a "drover up" and the controller that is measured.
 type cluster struct {
 	*options
 
-	scenario, side string
-	dir            string
-	config         *rest.Config
-	client         kubernetes.Interface
-	volcano        *client.Client
-	engine         engine // of the pod scenarios
-	seen           timeline
-	failedJob      atomic.Pointer[string]
-	stopWatches    context.CancelFunc
+	scenario, side     string
+	dir                string
+	config             *rest.Config
+	client             kubernetes.Interface
+	volcano            *client.Client
+	engine             engine // of the pod scenarios
+	seen               timeline
+	jobStore, podStore cache.Store
+	failedJob          atomic.Pointer[string]
+	stopWatches        context.CancelFunc
 
 	// Settings of the controller that depend on the scenario.
 	roundTrip            time.Duration
@@ -56,7 +58,8 @@ type cluster struct {
 	leaderElect          bool
 
 	server, controller *process
-	startSeconds       float64 // until the server was ready
+	builtIn            *process // kube-controller-manager next to the controller
+	startSeconds       float64  // until the server was ready
 	pprofAddress       string
 	profiles           errgroup.Group
 
@@ -144,8 +147,9 @@ func (c *cluster) stopServer() {
 	if c.stopWatches != nil {
 		c.stopWatches()
 	}
+	c.builtIn.stop(syscall.SIGKILL)
 	c.server.stop(syscall.SIGTERM)
-	c.server = nil
+	c.server, c.builtIn = nil, nil
 }
 
 // remove accepts a nil or partly started cluster.
@@ -161,9 +165,7 @@ func (c *cluster) remove() {
 
 // startController runs drover-controller of the current side with flags, or kube-controller-manager.
 func (c *cluster) startController(flags ...string) (err error) {
-	binary, args := c.binary("kube-controller-manager"), []string{
-		"--controllers=job-controller,cronjob-controller,ttl-after-finished-controller", "--secure-port=0",
-	}
+	binary, args := c.builtInBinary(), builtInArgs()
 	switch c.side {
 	case shipped:
 	case upstream:
@@ -173,7 +175,7 @@ func (c *cluster) startController(flags ...string) (err error) {
 	default:
 		binary, args = c.binary("drover-controller"), append(flags, strings.Fields(c.controllerArgs)...)
 	}
-	if c.side == drover {
+	if c.side == drover || c.side == manageAll {
 		if c.pprofAddress, err = freeAddress(); err != nil {
 			return err
 		}
@@ -181,13 +183,21 @@ func (c *cluster) startController(flags ...string) (err error) {
 		// includes the check.
 		args = append(args, "--profiling", "--metrics-bind-address="+c.pprofAddress, fmt.Sprint("--conflict-check=", c.leaderElect))
 	}
-	env := []string{fmt.Sprint("GOGC=", c.gogc), "GOMEMLIMIT=off"}
 	args = append(args, "--kubeconfig="+cmp.Or(c.controllerKubeconfig, c.kubeconfig()), fmt.Sprint("--leader-elect=", c.leaderElect))
 	if c.leaderElect {
 		args = append(args, "--leader-elect-namespace="+otherNamespace)
 	}
-	c.controller, err = startProcess(env, binary, args...)
+	c.controller, err = startProcess(c.controllerEnv(), binary, args...)
 	return err
+}
+
+func (c *cluster) controllerEnv() []string {
+	return []string{fmt.Sprint("GOGC=", c.gogc), "GOMEMLIMIT=off"}
+}
+func (c *cluster) builtInBinary() string { return filepath.Join(c.bin, "kube-controller-manager") }
+
+func builtInArgs() []string {
+	return []string{"--controllers=job-controller,cronjob-controller,ttl-after-finished-controller", "--secure-port=0"}
 }
 
 func (c *cluster) stopController() {
@@ -209,7 +219,7 @@ func (c *cluster) await(ctx context.Context, what string, done func() bool) erro
 		if job := c.failedJob.Load(); job != nil {
 			return false, fmt.Errorf("a pod of Job %s has failed", *job)
 		}
-		return done(), errors.Join(c.server.exitError(), c.controller.exitError())
+		return done(), errors.Join(c.server.exitError(), c.controller.exitError(), c.builtIn.exitError())
 	})
 	if err != nil {
 		return fmt.Errorf("waiting for %s: %w", what, err)

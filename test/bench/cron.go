@@ -150,6 +150,31 @@ func (c *cluster) runCronJobs(ctx context.Context, n int, spec batchv1.JobSpec, 
 	return jobs, unrelated, c.await(ctx, "the scheduled Jobs", func() bool { return started() && served() || time.Now().After(at) })
 }
 
+// scheduleEveryMinute creates n copies of template that run in consecutive minutes. It returns the first of those, and the Jobs
+// that are expected in each.
+func (c *cluster) scheduleEveryMinute(ctx context.Context, n, minutes int, template *batchv1.CronJob) (time.Time, [][]string, error) {
+	first, names := firstScheduledTime(n), numbered("cron", n)
+	err := forEach(names, func(name string) error {
+		cronJob := template.DeepCopy()
+		cronJob.Name, cronJob.Spec.Schedule = name, everyMinuteFrom(first, minutes)
+		_, err := c.client.BatchV1().CronJobs(loadNamespace).Create(ctx, cronJob, metav1.CreateOptions{})
+		return err
+	})
+	if err == nil && time.Now().After(first) {
+		err = errSlowSetup
+	}
+	jobs := make([][]string, minutes)
+	for i := range jobs {
+		at := first.Add(time.Duration(i) * time.Minute)
+		for _, name := range names {
+			job := scheduledJob(name, at)
+			jobs[i] = append(jobs[i], job)
+			c.seen.record(job, submitted, at)
+		}
+	}
+	return first, jobs, err
+}
+
 func (c *cluster) createCronJob(ctx context.Context, namespace, name, schedule string, spec batchv1.JobSpec) error {
 	_, err := c.client.BatchV1().CronJobs(namespace).Create(ctx, &batchv1.CronJob{
 		ObjectMeta: metav1.ObjectMeta{Name: name},

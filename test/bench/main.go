@@ -27,6 +27,7 @@ const (
 	upstream  = "upstream"   // kube-controller-manager, tuned
 	shipped   = "shipped"    // kube-controller-manager with its default workers and rate limit
 	floor     = "floor"      // Jobs and pods that are created without a controller
+	manageAll = "manage-all" // Drover instead of the built-in controllers, where the side drover runs next to them
 	noArchive = "no-archive" // drover up --archive-retention=0
 	scheduler = "scheduler"  // pods and PodGroups that are created without a controller
 	podman    = "podman"
@@ -34,7 +35,7 @@ const (
 )
 
 const defaultScenarios = "cron,cron-100ms,cron-2s,webhook-jobs,webhook-cronjobs,jobs,idle,other-pods,shape-1,shape-20,shape-500,shape-all," +
-	"cron-spread,indexed-kills,up,up-jobs,up-idle"
+	"managed,managed-forbid,managed-no-history,cron-spread,indexed-kills,up,up-jobs,up-idle"
 
 type options struct {
 	scenarios, sides, bin, controllerArgs, ociRuntime, profileDir string
@@ -45,6 +46,7 @@ type options struct {
 	vcjobs, nodes, gangs, gangSize, waitingGangs                                              int
 	upJobs, keptJobs, soakJobs, soakRate, batchJobs, runningPods                              int
 	distantCronJobs, hourlyCronJobs, indexes, otherPods, shapePods, schedulerNodes, pipelines int
+	managedCronJobs, managedMinutes                                                           int
 	scales                                                                                    string
 	podRuntime, webhookDelay, rest, idle, spreadTime, timeout                                 time.Duration
 
@@ -71,6 +73,8 @@ func main() {
 	size(&o.indexedPods, "indexed-pods", 2000, "pods in scenarios indexed and vcjob-large")
 	size(&o.cronJobs, "cronjobs", 2000, "CronJobs in scenarios cron and cron-100ms")
 	size(&o.distantCronJobs, "distant-cronjobs", 160, "CronJobs in scenario cron-2s")
+	size(&o.managedCronJobs, "managed-cronjobs", 1000, "CronJobs in the managed scenarios")
+	size(&o.managedMinutes, "managed-minutes", 10, "length of the managed scenarios, 1 to 30")
 	size(&o.hourlyCronJobs, "hourly-cronjobs", 100000, "CronJobs in scenario cron-spread")
 	flag.DurationVar(&o.spreadTime, "spread-time", 20*time.Minute, "length of scenario cron-spread")
 	size(&o.indexes, "indexes", 100000, "indexes in scenario indexed-kills")
@@ -153,7 +157,7 @@ func (o *options) scaled(factor float64) *options {
 	s := *o
 	for _, size := range []*int{
 		&s.jobs, &s.indexedPods, &s.cronJobs, &s.distantCronJobs, &s.suspendedCronJobs, &s.hourlyCronJobs, &s.finishedJobs, &s.stuck,
-		&s.indexes, &s.otherPods, &s.shapePods, &s.schedulerNodes,
+		&s.indexes, &s.otherPods, &s.shapePods, &s.schedulerNodes, &s.managedCronJobs,
 	} {
 		*size = max(1, int(float64(*size)*factor))
 	}
@@ -162,8 +166,8 @@ func (o *options) scaled(factor float64) *options {
 
 // selectScenarios returns the scenarios of -scenarios, with the sides of -sides.
 func (o *options) selectScenarios() (selected []scenario, err error) {
-	if o.minutes > scheduleMinutes {
-		return nil, fmt.Errorf("-minutes must be at most %d", scheduleMinutes)
+	if max(o.minutes, o.managedMinutes) > scheduleMinutes {
+		return nil, fmt.Errorf("-minutes and -managed-minutes must be at most %d", scheduleMinutes)
 	}
 	all := scenarios(o)
 	for name := range strings.SplitSeq(o.scenarios, ",") {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
@@ -63,7 +64,7 @@ func scenarios(o *options) []scenario {
 		s.setUp = func(c *cluster, ctx context.Context) error { return c.setUpJobsOn(ctx, c.schedulerNodes) }
 		return s
 	}
-	return append([]scenario{
+	return slices.Concat([]scenario{
 		jobs("webhook-jobs", (*cluster).stuckJobs, "%d Jobs behind a %v pod webhook", o.stuck, o.webhookDelay),
 		jobs("webhook-cronjobs", (*cluster).stuckCronJobs, "%d CronJobs behind a %v Job webhook", o.stuck, o.webhookDelay),
 		jobs("jobs", (*cluster).manyJobs, "%d Jobs whose pods run %v", o.jobs, o.podRuntime),
@@ -91,7 +92,7 @@ func scenarios(o *options) []scenario {
 
 		{"host-pods", "Host runtime", []string{drover}, (*cluster).setUpHostPods, (*cluster).podCost, false},
 		{"oci-pods", "OCI runtime", []string{drover, podman, bare}, (*cluster).setUpOCIPods, (*cluster).podCost, false},
-	}, pipelineScenarios(o.pipelines)...)
+	}, managedScenarios(o), pipelineScenarios(o.pipelines))
 }
 
 func scenarioNames() string {

@@ -8,6 +8,7 @@ import (
 	"math"
 	"os"
 	"path"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -48,7 +49,31 @@ const (
 type timeline struct {
 	mu    sync.Mutex
 	times [numMilestones]map[string]time.Time
-	pods  map[string]int // number of pods that succeeded, by Job or "Job/index"
+	pods  map[string]int         // number of pods that succeeded, by Job or "Job/index"
+	uids  map[string][]types.UID // of all Jobs that had the name
+}
+
+func (t *timeline) recordUID(job string, uid types.UID) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.uids == nil {
+		t.uids = map[string][]types.UID{}
+	}
+	if !slices.Contains(t.uids[job], uid) {
+		t.uids[job] = append(t.uids[job], uid)
+	}
+}
+
+// doubled counts the one-pod Jobs that were created again after a deletion, or that ran several pods.
+func (t *timeline) doubled(jobs []string) (n int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, job := range jobs {
+		if len(t.uids[job]) > 1 || t.pods[job] > 1 {
+			n++
+		}
+	}
+	return n
 }
 
 func (t *timeline) countSuccess(key string) {
@@ -134,16 +159,16 @@ const kubeletRequests = 32
 // watch records milestones and simulates the kubelet until ctx is canceled.
 func (c *cluster) watch(ctx context.Context) error {
 	slots := make(chan struct{}, kubeletRequests)
-	inform := func(client cache.Getter, resource string, kind runtime.Object, added, updated func(any)) cache.Controller {
-		_, informer := cache.NewInformerWithOptions(cache.InformerOptions{
+	inform := func(client cache.Getter, resource string, kind runtime.Object, observe func(any)) (cache.Store, cache.Controller) {
+		store, informer := cache.NewInformerWithOptions(cache.InformerOptions{
 			ListerWatcher: cache.NewListWatchFromClient(client, resource, "", fields.Everything()), ObjectType: kind,
-			Handler: cache.ResourceEventHandlerFuncs{AddFunc: added, UpdateFunc: func(_, o any) { updated(o) }},
+			Handler: cache.ResourceEventHandlerFuncs{AddFunc: observe, UpdateFunc: func(_, o any) { observe(o) }},
 		})
 		go informer.RunWithContext(ctx)
-		return informer
+		return store, informer
 	}
-	jobs := inform(c.client.BatchV1().RESTClient(), "jobs", &batchv1.Job{}, c.observeJob, c.observeJob)
-	crons := inform(c.client.BatchV1().RESTClient(), "cronjobs", &batchv1.CronJob{}, c.observeCronJob, c.observeCronJob)
+	jobStore, jobs := inform(c.client.BatchV1().RESTClient(), "jobs", &batchv1.Job{}, c.observeJob)
+	_, crons := inform(c.client.BatchV1().RESTClient(), "cronjobs", &batchv1.CronJob{}, c.observeCronJob)
 	started := sets.New[types.UID]()
 	onPod := func(o any) {
 		c.observePod(o)
@@ -152,8 +177,24 @@ func (c *cluster) watch(ctx context.Context) error {
 			go c.runPod(ctx, p, slots)
 		}
 	}
-	pods := inform(c.client.CoreV1().RESTClient(), "pods", &corev1.Pod{}, onPod, onPod)
+	podStore, pods := inform(c.client.CoreV1().RESTClient(), "pods", &corev1.Pod{}, onPod)
+	c.jobStore, c.podStore = jobStore, podStore
 	return c.await(ctx, "the watches", func() bool { return jobs.HasSynced() && crons.HasSynced() && pods.HasSynced() })
+}
+
+// leftInLoadNamespace counts the finished Jobs and all pods that the watches hold.
+func (c *cluster) leftInLoadNamespace() (finishedJobs, pods int) {
+	for _, o := range c.jobStore.List() {
+		if j := o.(*batchv1.Job); j.Namespace == loadNamespace && j.Status.CompletionTime != nil {
+			finishedJobs++
+		}
+	}
+	for _, o := range c.podStore.List() {
+		if o.(*corev1.Pod).Namespace == loadNamespace {
+			pods++
+		}
+	}
+	return finishedJobs, pods
 }
 
 func (c *cluster) observeCronJob(o any) {
@@ -165,6 +206,7 @@ func (c *cluster) observeCronJob(o any) {
 func (c *cluster) observeJob(o any) {
 	j, now := o.(*batchv1.Job), time.Now()
 	c.seen.record(j.Name, jobCreated, now)
+	c.seen.recordUID(j.Name, j.UID)
 	if start := j.Status.StartTime; start != nil {
 		c.seen.record(j.Name, statusStarted, now)
 		if d := j.Spec.ActiveDeadlineSeconds; d != nil {

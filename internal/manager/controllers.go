@@ -69,6 +69,10 @@ func newControllers(cfg config.Controllers, rc *rest.Config, standby *informers.
 	if cfg.MaxRequestLimit > 0 {
 		requests = limiter.NewUpTo(cfg.MaxRequestLimit)
 	}
+	if cfg.QPS > 0 {
+		requests.LimitRate(float64(cfg.QPS))
+		cfg.QPS = 0 // no client below may have a bucket of its own in front of the limiter
+	}
 	rc = rest.CopyConfig(rc)
 	rc.Wrap(newfields.Wrap)
 	rc.Wrap(requests.Wrap) // outside the leader's fence, which must be checked after the wait
@@ -119,7 +123,7 @@ func controllerConfig(cfg config.Controllers, rc *rest.Config) *rest.Config {
 	rc.DisableCompression = true // costs more than it saves on a local network
 	rc.QPS, rc.Burst = -1, -1
 	if cfg.QPS > 0 {
-		rc.QPS, rc.Burst = cfg.QPS, int(2*cfg.QPS)
+		rc.QPS, rc.Burst = cfg.QPS, max(1, int(2*cfg.QPS))
 	}
 	return rest.AddUserAgent(rc, "drover-controller")
 }

@@ -3,16 +3,19 @@
 package limiter
 
 import (
+	"math"
 	"sync/atomic"
 	"time"
 )
 
 const (
-	// baseLimit is the initial limit. Latency alone never lowers the limit further: other clients of a busy API server would get
-	// the capacity, and latency would stay as it is.
+	// baseLimit is the initial limit for a nearby API server. Latency alone never lowers the limit further: other clients of a busy
+	// API server would get the capacity, and latency would stay as it is.
 	baseLimit = 16
 	minLimit  = 2
 	maxLimit  = 512
+	// assumedRate is the requests a second that the initial limit allows for, however distant the API server is.
+	assumedRate = 200
 
 	// A request has queued if it took queuedFactor times its baseline, plus queuedMargin.
 	queuedFactor = 1.5
@@ -28,6 +31,8 @@ type adaptiveLimit struct {
 	value     atomic.Int64
 	ceiling   int
 	baselines map[requestKind]baseline
+	roundTrip time.Duration // of the quickest read
+	adapted   bool          // the limit is no longer the initial one
 
 	// The current round.
 	responses, compared, queued int
@@ -56,7 +61,17 @@ type response struct {
 func (a *adaptiveLimit) init(ceiling int) {
 	a.ceiling = min(max(ceiling, minLimit), maxLimit)
 	a.baselines = map[requestKind]baseline{}
+	a.roundTrip = math.MaxInt64
 	a.set(baseLimit)
+}
+
+// recordRead sets the initial limit from the latency of a read. Requests in transit do not load the API server, and doubling from
+// baseLimit would cost the first burst several round trips. Writes cannot show the distance, because they may wait for webhooks.
+func (a *adaptiveLimit) recordRead(latency time.Duration) {
+	if !a.adapted && latency < a.roundTrip {
+		a.roundTrip = latency
+		a.set(baseLimit + int(assumedRate*latency.Seconds()))
+	}
 }
 
 func (a *adaptiveLimit) get() int { return int(a.value.Load()) }
@@ -72,6 +87,7 @@ func (a *adaptiveLimit) record(r response, now time.Time) {
 	if r.throttled && !a.throttled {
 		a.responses, a.throttled = limit/2-max(limit, r.concurrent), true // the round lasts until those have returned
 		a.set(limit / 2)
+		a.adapted = true
 		return
 	}
 	a.compare(r, now)
@@ -87,6 +103,7 @@ func (a *adaptiveLimit) record(r response, now time.Time) {
 	case a.binding && 4*a.queued < a.compared:
 		a.set(2 * limit)
 	}
+	a.adapted = a.adapted || a.get() != limit
 	a.responses, a.compared, a.queued, a.throttled, a.binding = 0, 0, 0, false, false
 }
 

@@ -4,7 +4,6 @@ package limiter
 
 import (
 	"context"
-	"sync"
 	"sync/atomic"
 )
 
@@ -42,10 +41,11 @@ type Flow struct {
 	limiter   *Limiter
 	namespace string
 	yield     func()
-	inBatch   atomic.Bool // Each holds the permits
+	inBatch   atomic.Bool  // Each holds the permits
+	tokens    atomic.Int64 // that came with those permits and are not used yet
 
 	// Guarded by the Limiter's lock.
-	waiting  *permit // the latest
+	waiting  []*permit // oldest first; may include granted ones
 	promoted bool
 }
 
@@ -61,11 +61,23 @@ func (f *Flow) Promote() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	f.promoted = true
-	if p := f.waiting; p != nil && p.element != nil && p.class != Start {
-		l.dequeue(p)
+	for _, p := range f.waiting {
+		if p.element != nil && p.class != Start {
+			l.dequeue(p)
+			p.class = Start
+			l.enqueue(p)
+		}
+	}
+	l.grant()
+}
+
+// track makes a new permit subject to Promote.
+func (f *Flow) track(p *permit) {
+	for len(f.waiting) > 0 && f.waiting[0].element == nil {
+		f.waiting = f.waiting[1:]
+	}
+	if f.waiting = append(f.waiting, p); f.promoted {
 		p.class = Start
-		l.enqueue(p)
-		l.grant()
 	}
 }
 
@@ -74,58 +86,4 @@ func (f *Flow) acquire(canceled <-chan struct{}, class Class, ahead bool) *permi
 		f.yield()
 	}
 	return f.limiter.acquire(canceled, f.namespace, class, ahead, f)
-}
-
-// Each calls do(0) to do(n-1), each with a permit for its requests, and waits for them. It waits for one permit at a time, so a
-// large Job takes turns with the other syncs of its namespace. do must not call Each. A panic in do stops further calls and is raised
-// again in the caller. Outside a Flow, the calls run in order. WithClass overrides class.
-func Each(ctx context.Context, class Class, n int, do func(i int)) {
-	f, ok := ctx.Value(flowKey{}).(*Flow)
-	if !ok {
-		for i := range n {
-			do(i)
-		}
-		return
-	}
-	if override, ok := ctx.Value(classKey{}).(Class); ok {
-		class = override
-	}
-	f.inBatch.Store(true)
-	defer f.inBatch.Store(false)
-	var calls sync.WaitGroup
-	var panicked atomic.Pointer[any]
-	for i := 0; i < n && panicked.Load() == nil; i++ {
-		p := f.acquire(nil, class, false) // canceling ctx fails the running requests, which frees their permits
-		call := func() {
-			defer f.limiter.release(p)
-			defer func() {
-				if r := recover(); r != nil {
-					panicked.Store(&r)
-				}
-			}()
-			do(i)
-		}
-		if i < n-1 {
-			calls.Go(call)
-		} else {
-			call()
-		}
-	}
-	calls.Wait()
-	if r := panicked.Load(); r != nil {
-		panic(*r)
-	}
-}
-
-// SlowStartBatch is like Each for the class Start, but works in batches of 1, 2, 4 and so on, and stops after a batch in which do
-// returned false. A request that is bound to fail, such as one over quota, is then sent once instead of n times.
-func SlowStartBatch(ctx context.Context, n int, do func(i int) bool) {
-	var stop atomic.Bool
-	for first, size := 0, 1; first < n && !stop.Load(); first, size = first+size, 2*size {
-		Each(ctx, Start, min(size, n-first), func(i int) {
-			if !do(first + i) {
-				stop.Store(true)
-			}
-		})
-	}
 }

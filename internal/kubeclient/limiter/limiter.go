@@ -37,6 +37,7 @@ const (
 type Limiter struct {
 	mu         sync.Mutex
 	limit      adaptiveLimit
+	rate       *tokens // nil without a limit on requests per second
 	running    int
 	holders    int // namespaces with running requests
 	byClass    [numClasses]int
@@ -47,6 +48,7 @@ type Limiter struct {
 type namespace struct {
 	name    string
 	running int
+	batches int // calls of Each with several requests
 	waiting [numClasses]lane
 }
 
@@ -55,9 +57,13 @@ type lane struct {
 	list.List
 
 	lastAhead *list.Element
+	singles   int // permits that belong to no batch
 }
 
 func (l *lane) add(p *permit) {
+	if !p.batched {
+		l.singles++
+	}
 	switch {
 	case !p.ahead:
 		p.element = l.PushBack(p)
@@ -71,6 +77,9 @@ func (l *lane) add(p *permit) {
 }
 
 func (l *lane) remove(p *permit) {
+	if !p.batched {
+		l.singles--
+	}
 	if l.lastAhead == p.element {
 		l.lastAhead = p.element.Prev()
 	}
@@ -84,7 +93,7 @@ type permit struct {
 	namespace *namespace
 	class     Class
 	ahead     bool
-	flow      *Flow         // may be nil
+	batched   bool
 	element   *list.Element // nil once granted
 	granted   chan struct{}
 }
@@ -100,25 +109,14 @@ func NewUpTo(ceiling int) *Limiter {
 	return l
 }
 
-// Growth returns the limit as a multiple of its initial value, and at least 1.
+// Growth returns the limit as a multiple of that for a nearby API server, and at least 1.
 func (l *Limiter) Growth() float64 { return max(1, float64(l.limit.get())/baseLimit) }
 
-// acquire waits for a permit. It returns nil if canceled is closed first.
+// acquire waits for a permit. It returns nil if canceled is closed first. flow may be nil.
 func (l *Limiter) acquire(canceled <-chan struct{}, name string, class Class, ahead bool, flow *Flow) *permit {
 	l.mu.Lock()
-	ns := l.namespaces[name]
-	if ns == nil {
-		ns = &namespace{name: name}
-		l.namespaces[name] = ns
-	}
-	p := &permit{limiter: l, namespace: ns, class: class, ahead: ahead, flow: flow, granted: make(chan struct{})}
-	if flow != nil {
-		if flow.waiting = p; flow.promoted {
-			p.class = Start
-		}
-	}
-	l.enqueue(p)
-	l.grant()
+	p := &permit{namespace: l.namespace(name), class: class, ahead: ahead}
+	l.request(p, flow)
 	l.mu.Unlock()
 	select {
 	case <-p.granted:
@@ -127,6 +125,22 @@ func (l *Limiter) acquire(canceled <-chan struct{}, name string, class Class, ah
 		l.release(p)
 		return nil
 	}
+}
+
+func (l *Limiter) namespace(name string) *namespace {
+	if l.namespaces[name] == nil {
+		l.namespaces[name] = &namespace{name: name}
+	}
+	return l.namespaces[name]
+}
+
+func (l *Limiter) request(p *permit, flow *Flow) {
+	p.limiter, p.granted = l, make(chan struct{})
+	if flow != nil {
+		flow.track(p)
+	}
+	l.enqueue(p)
+	l.grant()
 }
 
 // release returns a granted permit, or withdraws a waiting one.
@@ -138,14 +152,18 @@ func (l *Limiter) release(p *permit) {
 	} else {
 		l.count(p, -1)
 	}
-	ns, idle := p.namespace, p.namespace.running == 0
+	l.forgetIfIdle(p.namespace)
+	l.grant()
+}
+
+func (l *Limiter) forgetIfIdle(ns *namespace) {
+	idle := ns.running == 0 && ns.batches == 0
 	for class := range ns.waiting {
 		idle = idle && ns.waiting[class].Len() == 0
 	}
 	if idle {
 		delete(l.namespaces, ns.name)
 	}
-	l.grant()
 }
 
 func (l *Limiter) count(p *permit, n int) {
@@ -180,6 +198,9 @@ func (l *Limiter) endTurn(p *permit) {
 // grant starts every request that may run.
 func (l *Limiter) grant() {
 	for p := l.next(); p != nil; p = l.next() {
+		if !l.takeToken(p.class) {
+			return // a higher limit would not help
+		}
 		if l.dequeue(p); p.namespace.waiting[p.class].Len() > 0 {
 			l.endTurn(p)
 			l.turns[p.class] = append(l.turns[p.class], p.namespace)
@@ -195,6 +216,7 @@ func (l *Limiter) grant() {
 // next returns the request to start, or nil. Three rules apply in order:
 //
 //  1. A class below its minimum share is served, so that a long burst of starts cannot hold back every status.
+//     Under a rate limit, few requests run at once, so the share also applies to the tokens.
 //  2. Room below the limit goes to the most urgent class. One namespace may use all of it.
 //  3. A namespace below an equal share of the limit is served even if others use the whole limit. Their requests cannot be
 //     preempted, and may be waiting for a slow webhook.
@@ -202,6 +224,14 @@ func (l *Limiter) next() *permit {
 	limit := l.limit.get()
 	first := func(class Class, ns *namespace) *permit { return ns.waiting[class].Front().Value.(*permit) }
 	for class := range numClasses {
+		if len(l.turns[class]) > 0 && l.rate.isOwedTo(class) && l.running < limit {
+			return first(class, l.turns[class][0])
+		}
+	}
+	for class := range numClasses {
+		if l.rate != nil && l.running < limit {
+			break // with every class below its share, this rule would divide the tokens equally
+		}
 		if len(l.turns[class]) > 0 && l.byClass[class] < max(1, limit/minShareDivisor) {
 			return first(class, l.turns[class][0])
 		}
@@ -214,10 +244,10 @@ func (l *Limiter) next() *permit {
 	if l.running >= min(maxOvercommit*limit, 2*maxLimit) {
 		return nil
 	}
-	// When the limit is spread over more namespaces than it has requests, only starts keep a guarantee. Otherwise every status would
-	// pass the waiting starts.
+	// When the limit is spread over more namespaces than it has requests, only starts keep a guarantee. Otherwise every status and
+	// event would pass the waiting starts.
 	equal, forNewcomer := limit/max(1, l.holders), limit/(l.holders+1)
-	for class, atLeast := range [...]int{Start: 1, Status: 0} {
+	for class, atLeast := range [...]int{Start: 1, Status: 0, Cleanup: 0} {
 		if max(atLeast, equal) == 0 {
 			continue
 		}

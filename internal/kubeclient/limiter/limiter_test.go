@@ -260,3 +260,142 @@ func TestSlowStartStopsAfterTheFailedBatch(t *testing.T) {
 		}
 	}
 }
+
+func TestSlowNamespaceDoesNotDelayTheCleanupOfAnother(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newServer(time.Millisecond, 0, 1000)
+		s.webhook = map[string]time.Duration{"slow": 9 * time.Second}
+		defer s.burst(t, 100, "POST slow/pods")()
+		defer s.burst(t, 100, "POST slow/events")()
+		begin := time.Now()
+		s.burst(t, 10, "POST other/events")()
+		if took := time.Since(begin); took > 20*time.Millisecond {
+			t.Errorf("10 events took %v", took)
+		}
+	})
+}
+
+func TestFirstBurstStartsFromTheRoundTrip(t *testing.T) {
+	for name, tc := range map[string]struct {
+		roundTrip, webhook time.Duration
+		rounds             int
+	}{
+		"distant":                {roundTrip: 2 * time.Second, rounds: 1},
+		"nearby, with a webhook": {roundTrip: time.Millisecond, webhook: 2 * time.Second, rounds: 4},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := newServer(tc.roundTrip, 0, 1000)
+				s.webhook = map[string]time.Duration{"a": tc.webhook}
+				s.burst(t, 1, "GET other/pods?watch=true")()
+				s.burst(t, 1, "POST a/jobs")()
+				begin := time.Now()
+				s.burst(t, 160, "POST a/jobs")()
+				if rounds := int(time.Since(begin) / (tc.roundTrip + tc.webhook)); rounds != tc.rounds {
+					t.Errorf("160 requests took %d round trips, want %d", rounds, tc.rounds)
+				}
+			})
+		})
+	}
+}
+
+func TestBatchWaitsOnceForManyStatusWriters(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newServer(0, time.Millisecond, 1)
+		var writers sync.WaitGroup
+		var done atomic.Bool
+		for range 500 {
+			writers.Go(func() {
+				for !done.Load() && s.send(t.Context(), "PUT a/jobs") == nil {
+					continue
+				}
+			})
+		}
+		synctest.Wait()
+		ctx, _ := s.NewFlow(t.Context(), "a", func() {})
+		begin := time.Now()
+		Each(ctx, Status, 100, func(int) {
+			if err := s.send(ctx, "PATCH a/pods"); err != nil {
+				t.Error(err)
+			}
+		})
+		if took := time.Since(begin); took > time.Second {
+			t.Errorf("100 requests took %v beside writers that take 500 ms for a round", took)
+		}
+		done.Store(true)
+		writers.Wait()
+		if len(s.namespaces) != 0 {
+			t.Errorf("an idle limiter keeps %d namespaces", len(s.namespaces))
+		}
+	})
+}
+
+func TestRateLimitKeepsTurnsAndClasses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newServer(time.Millisecond, 0, 1000)
+		s.LimitRate(5)
+		begin := time.Now()
+		waits := []func(){s.burst(t, 20, "POST busy/events"), s.burst(t, 20, "PUT busy/jobs"), s.burst(t, 150, "POST busy/pods")}
+		time.Sleep(3 * time.Second)
+		asked := time.Now()
+		s.burst(t, 1, "POST quiet/pods")()
+		if took := time.Since(asked); took > time.Second {
+			t.Errorf("the other namespace waited %v", took)
+		}
+		for _, wait := range waits {
+			wait()
+		}
+		if took := time.Since(begin); took < 36*time.Second || took > 37*time.Second {
+			t.Errorf("191 requests took %v at 5 a second with a burst of 10", took)
+		}
+		counts := map[string]int{}
+		for _, request := range s.answered[30:94] {
+			counts[request]++
+		}
+		if counts["POST busy/events"] != 4 || counts["PUT busy/jobs"] != 4 {
+			t.Errorf("64 tokens went to %v, want a sixteenth each for statuses and events", counts)
+		}
+		if limit := s.limit.get(); limit != baseLimit {
+			t.Errorf("the limit is %d, although only the rate held requests back", limit)
+		}
+	})
+}
+
+func TestRateLimitCountsEveryRequestButWatches(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newServer(0, 0, 1000)
+		s.LimitRate(0.25)
+		begin := time.Now()
+		s.burst(t, 10, "GET a/pods?watch=true")()
+		s.burst(t, 1, "GET a/pods")()
+		ctx, _ := s.NewFlow(t.Context(), "a", func() {})
+		Each(ctx, Start, 5, func(int) {
+			if err := errors.Join(s.send(ctx, "POST a/pods"), s.send(ctx, "GET a/pods/taken")); err != nil {
+				t.Error(err)
+			}
+		})
+		if took := time.Since(begin).Round(time.Second); took != 40*time.Second {
+			t.Errorf("11 requests took %v at one in 4 s", took)
+		}
+	})
+}
+
+func TestCanceledBatchDoesNotWaitForTokens(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newServer(0, 0, 1000)
+		s.LimitRate(1)
+		ctx, cancel := context.WithTimeout(t.Context(), 2500*time.Millisecond)
+		defer cancel()
+		ctx, _ = s.NewFlow(ctx, "a", func() {})
+		var failed atomic.Int32
+		begin := time.Now()
+		Each(ctx, Start, 100, func(int) {
+			if s.send(ctx, "POST a/pods") != nil {
+				failed.Add(1)
+			}
+		})
+		if took := time.Since(begin); took != 2500*time.Millisecond || len(s.answered) != 4 || failed.Load() != 96 || len(s.namespaces) != 0 {
+			t.Errorf("took %v; %d sent, %d failed, %d namespaces left", took, len(s.answered), failed.Load(), len(s.namespaces))
+		}
+	})
+}

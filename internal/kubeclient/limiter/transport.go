@@ -3,12 +3,13 @@
 package limiter
 
 import (
+	"cmp"
 	"net/http"
 	"strings"
 	"time"
 )
 
-// Wrap returns a transport that limits all writes, and the reads of syncs. Informers are not limited.
+// Wrap returns a transport that limits all writes, and the reads of syncs. Other reads count only toward a rate limit.
 func (l *Limiter) Wrap(next http.RoundTripper) http.RoundTripper { return transport{l, next} }
 
 type transport struct {
@@ -17,25 +18,16 @@ type transport struct {
 }
 
 func (t transport) RoundTrip(r *http.Request) (*http.Response, error) {
-	l, ctx := t.limiter, r.Context()
-	flow, _ := ctx.Value(flowKey{}).(*Flow)
-	if flow == nil && r.Method == http.MethodGet {
-		return t.next.RoundTrip(r)
+	l, kind := t.limiter, kindOf(r)
+	flow, _ := r.Context().Value(flowKey{}).(*Flow)
+	p, err := l.admit(r, kind, flow)
+	if err != nil {
+		if r.Body != nil {
+			_ = r.Body.Close() // a RoundTripper must close it, and the request fails either way
+		}
+		return nil, err
 	}
-	kind := kindOf(r)
-	if flow == nil || !flow.inBatch.Load() {
-		var p *permit
-		if class, ahead := classOf(r, kind), ctx.Value(aheadKey{}) != nil; flow != nil {
-			p = flow.acquire(ctx.Done(), class, ahead)
-		} else {
-			p = l.acquire(ctx.Done(), kind.namespace, class, ahead, nil)
-		}
-		if p == nil {
-			if r.Body != nil {
-				_ = r.Body.Close() // a RoundTripper must close it, and the request fails either way
-			}
-			return nil, ctx.Err()
-		}
+	if p != nil {
 		defer p.limiter.release(p)
 	}
 	l.mu.Lock()
@@ -52,9 +44,41 @@ func (t transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.limit.record(result, sent)
+	if r.Method == http.MethodGet && err == nil {
+		l.limit.recordRead(result.latency)
+	}
+	if r.Method != http.MethodGet || flow != nil {
+		l.limit.record(result, sent)
+	}
 	l.grant()
 	return answer, err
+}
+
+// admit waits until r may be sent. It returns the permit to release, or nil if r has none of its own.
+func (l *Limiter) admit(r *http.Request, kind requestKind, flow *Flow) (*permit, error) {
+	ctx := r.Context()
+	class, ahead := classOf(r, kind), ctx.Value(aheadKey{}) != nil
+	var p *permit
+	switch {
+	case flow == nil && r.Method == http.MethodGet:
+		if r.URL.Query().Has("watch") {
+			return nil, nil
+		}
+		return nil, l.rate.wait(ctx)
+	case flow == nil:
+		p = l.acquire(ctx.Done(), kind.namespace, class, ahead, nil)
+	case !flow.inBatch.Load():
+		p = flow.acquire(ctx.Done(), class, ahead)
+	case flow.tokens.Add(-1) >= 0:
+		return nil, ctx.Err()
+	default: // a second request under one permit
+		flow.tokens.Add(1)
+		return nil, cmp.Or(ctx.Err(), l.rate.wait(ctx))
+	}
+	if p == nil {
+		return nil, ctx.Err()
+	}
+	return p, nil
 }
 
 // WrappedRoundTripper lets client-go reach the underlying transport.

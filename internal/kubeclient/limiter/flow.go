@@ -32,6 +32,9 @@ func WithClass(ctx context.Context, class Class) context.Context {
 	return context.WithValue(ctx, classKey{}, class)
 }
 
+// HasClass reports whether ctx comes from WithClass.
+func HasClass(ctx context.Context) bool { return ctx.Value(classKey{}) != nil }
+
 // Ahead returns a context whose requests go ahead of the others of their class and namespace. It is for the write that records a
 // start, which would otherwise queue a second time.
 func Ahead(ctx context.Context) context.Context { return context.WithValue(ctx, aheadKey{}, true) }

@@ -52,6 +52,8 @@ type cronState[C apiObject] struct {
 	holds       cronjob.HoldMemory // from the last review
 	afterWrite  bool               // decide again once the status is written
 
+	startPostponed bool // the status that records a start waits for its turn
+
 	backfillAt      time.Time    // when a Backfill can continue or a hold ends; zero if none
 	pruned          []spec.Child // backfill Jobs taken from deleted, until their backfill has recorded them
 	reportedBlocked bool         // the event for a backfill that lacks the CRDs was emitted

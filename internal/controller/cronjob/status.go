@@ -42,8 +42,8 @@ func (s *cronSync[C, J]) writeIfDue(ctx context.Context) error {
 
 func (s *cronSync[C, J]) writeStatusIfDue(ctx context.Context) error {
 	r := s.state.memory.Record(s.facts, s.c.kind.options)
-	planned := s.state.writeAt
-	s.state.writeAt = time.Time{}
+	planned, startPostponed := s.state.writeAt, s.state.startPostponed
+	s.state.writeAt, s.state.startPostponed = time.Time{}, false
 	switch now := s.c.clock.Now().Round(0); {
 	case r.Urgency == cronjob.Nothing, s.role == spec.Observer && s.c.histories.in(s.facts.Namespace) != informers.Available:
 		return nil
@@ -61,6 +61,14 @@ func (s *cronSync[C, J]) writeStatusIfDue(ctx context.Context) error {
 		s.state.writeAt = planned
 		return nil
 	}
+	if s.mayPostpone(r) && (!s.started || !startPostponed) { // a start must not outrun the record of the previous one
+		end, ok := reconcile.BeginStatus(ctx)
+		if !ok {
+			s.state.startPostponed = startPostponed || s.started
+			return errPostponed
+		}
+		defer end()
+	}
 	if err := s.write(ctx, r); err != nil {
 		if s.role == spec.Observer && apierrors.IsForbidden(err) {
 			s.state.deniedUntil = s.c.clock.Now().Round(0).Add(historyWriteDelay)
@@ -71,6 +79,12 @@ func (s *cronSync[C, J]) writeStatusIfDue(ctx context.Context) error {
 		s.c.invalidate(s.key, reconcile.Normal)
 	}
 	return nil
+}
+
+// mayPostpone reports whether a write can wait for its turn. It cannot if a decision waits for it. A delayed write that is due
+// would be delayed again by the next sync.
+func (s *cronSync[C, J]) mayPostpone(r cronjob.Record) bool {
+	return r.Urgency != cronjob.Eventually && s.role != spec.Observer && !s.state.afterWrite
 }
 
 // write stores the status and the run history. An observer writes only the CronJobHistory.

@@ -35,6 +35,9 @@ var (
 	errDeleted  = errors.New("the object was deleted") // a watch event follows
 )
 
+// errPostponed ends a sync whose status must wait for its turn; see reconcile.BeginStatus.
+var errPostponed = errors.New("the status is postponed")
+
 // cronSync is one sync of one CronJob.
 type cronSync[C, J apiObject] struct {
 	c     *Controller[C, J]
@@ -74,10 +77,14 @@ func (c *Controller[C, J]) syncCronJob(ctx context.Context, key string) error {
 	if err == nil {
 		if s.started {
 			s.setAlarm()
+		}
+		if s.started || s.state.startPostponed {
 			ctx = limiter.Ahead(ctx)
 		}
 		if err = s.writeIfDue(ctx); err == nil {
 			err = s.syncBackfills(ctx)
+		} else if errors.Is(err, errPostponed) {
+			err = nil
 		}
 		// Also after a failed write, so that the pods of a deleted Job stop.
 		err = cmp.Or(err, s.syncHolds(ctx))

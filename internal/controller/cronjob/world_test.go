@@ -54,6 +54,7 @@ type cronWorld struct {
 	crds      informers.Availability
 
 	optedIn sets.Set[string]
+	busy    func() bool // whether a status is postponed; may be nil
 
 	requests []string
 	events   []string
@@ -294,7 +295,7 @@ func (w *cronWorld) turn() {
 		}
 	}()
 	w.turns++
-	if err := w.c.sync(context.Background(), key); err != nil {
+	if err := w.c.sync(reconciletest.SyncContext(queue, key, w.busy), key); err != nil {
 		w.retries.set(alarm{key: key, time: w.clock.Now().Add(time.Second)})
 	}
 }

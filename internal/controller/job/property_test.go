@@ -47,6 +47,9 @@ func newRandomRun(t *testing.T, seed uint64) *randomRun {
 	s.w.start()
 	s.faults = []float64{0, 0.02, 0.2}[rng.IntN(3)]
 	s.w.cluster.Fault = s.fault
+	if seed%3 == 0 {
+		s.w.Busy = func() bool { return rng.IntN(3) > 0 }
+	}
 	if seed%5 == 0 {
 		s.w.cluster.PodWebhook = stripFinalizers
 	}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -333,20 +334,49 @@ func (s *jobSync) account(ctx context.Context) (upToDate bool, err error) {
 			s.wake(wait, true)
 			return true, nil
 		}
-		if stored, err := s.store(ctx, a); err != nil || !stored {
+		writeCtx := s.statusContext(ctx)
+		end := func() {}
+		if round == 0 {
+			var ok bool
+			if end, ok = reconcile.BeginStatus(writeCtx); !ok {
+				return true, nil
+			}
+		}
+		stored, err := s.store(writeCtx, a)
+		if end(); err != nil || !stored {
 			return false, err
 		}
-		s.untrack(ctx, a.Untrack, a.Final != nil)
 		if a.Final != nil {
-			s.close()
+			s.finish(ctx, a.Untrack)
 			return true, nil
 		}
+		s.untrack(ctx, a.Untrack, false)
 		if len(s.errs) > 0 {
 			return true, nil // the sync fails and is retried
 		}
 	}
 	s.wake(time.Millisecond, false)
 	return true, nil
+}
+
+// statusContext hurries the first status of a Job that no CronJob has created: the client that has submitted it waits to see it start.
+func (s *jobSync) statusContext(ctx context.Context) context.Context {
+	if s.job.Status.StartTime == nil && run.ScheduledTime(s.job).IsZero() {
+		return limiter.Ahead(limiter.WithClass(ctx, limiter.Start))
+	}
+	return ctx
+}
+
+// finish removes the last finalizers of a finished Job. While other statuses wait, that would keep the sync in memory until all of
+// them are written, so it is left to the orphan queue. That queue does not count the rulings of a pod failure policy.
+func (s *jobSync) finish(ctx context.Context, pods []job.Untracking) {
+	if reconcile.IsBusy(ctx) && !slices.ContainsFunc(pods, func(p job.Untracking) bool { return p.Ruling != "" }) {
+		s.close()
+		s.reopen()
+		return
+	}
+	s.untrack(ctx, pods, true)
+	s.close()
 }
 
 // close releases the state of a finished Job. The overlay stays until the cache shows the terminal status, so that a
@@ -367,9 +397,6 @@ func (s *jobSync) store(ctx context.Context, a job.Accounting) (stored bool, err
 	}
 	if a.Final != nil {
 		s.state.setClosing(true)
-	}
-	if s.job.Status.StartTime == nil && run.ScheduledTime(s.job).IsZero() {
-		ctx = limiter.Ahead(limiter.WithClass(ctx, limiter.Start)) // the client that has submitted the Job waits to see it start
 	}
 	version, err := s.c.api.StoreStatus(ctx, next, &s.job.Status)
 	if err != nil {
@@ -392,8 +419,8 @@ func (s *jobSync) store(ctx context.Context, a job.Accounting) (stored bool, err
 	return true, nil
 }
 
-// reopen clears the closing flag after a failed write. If the write was applied after all, the event handler may have
-// left the cleanup to this worker.
+// reopen clears the closing flag of a sync that will remove no finalizers. If the terminal status was stored, the event handler may
+// have left the cleanup to this worker.
 func (s *jobSync) reopen() {
 	s.state.setClosing(false)
 	if cached := s.c.jobByUID(s.job.UID); cached != nil && job.Finished(cached) != nil {

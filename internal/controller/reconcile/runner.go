@@ -112,6 +112,7 @@ func (r *Runner) dispatch(ctx context.Context, l Loop, running *sync.WaitGroup) 
 	if q, ok := l.Queue.(*FairQueue); ok && l.Elastic {
 		q.order.growth = requests.Growth // only Get reads it
 	}
+	statuses := newStatusLine(l.Queue, requests.Growth)
 	var idleWorkers atomic.Int32
 	idle := make(chan string)
 	defer close(idle)
@@ -125,7 +126,7 @@ func (r *Runner) dispatch(ctx context.Context, l Loop, running *sync.WaitGroup) 
 		default:
 			running.Go(func() {
 				for more := true; more; idleWorkers.Add(-1) {
-					r.process(ctx, l, key)
+					r.process(ctx, l, statuses, key)
 					if more = idleWorkers.Add(1) <= maxIdleWorkers; more {
 						key, more = <-idle
 					}
@@ -135,8 +136,9 @@ func (r *Runner) dispatch(ctx context.Context, l Loop, running *sync.WaitGroup) 
 	}
 }
 
-func (r *Runner) process(ctx context.Context, l Loop, key string) {
+func (r *Runner) process(ctx context.Context, l Loop, statuses StatusGate, key string) {
 	defer l.Queue.Done(key)
+	defer statuses.Leave(key) // a resumed sync may have nothing left to write
 	if ctx.Err() != nil {
 		return // leadership may have been lost
 	}
@@ -149,6 +151,7 @@ func (r *Runner) process(ctx context.Context, l Loop, key string) {
 			}
 		})
 		q.order.begin(key, flow)
+		ctx = WithStatusGate(ctx, statuses, key)
 	}
 	err := syncAndRecover(ctx, key, l.Sync)
 	if err == nil || ctx.Err() != nil {

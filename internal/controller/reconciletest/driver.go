@@ -3,7 +3,6 @@
 package reconciletest
 
 import (
-	"context"
 	"fmt"
 	"testing"
 	"time"
@@ -22,6 +21,8 @@ type Driver struct {
 	Clock *clocktesting.FakeClock
 	// Loops are served in order. Their queues must come from NewQueue.
 	Loops []reconcile.Loop
+	// Busy, if set, decides whether a status is postponed.
+	Busy func() bool
 
 	Events         []string // "name type reason: message"
 	Errors         []error  // of failed syncs
@@ -78,7 +79,7 @@ func (d *Driver) Sync(l reconcile.Loop, key string) {
 		}
 	}()
 	d.Syncs++
-	if err := l.Sync(context.Background(), key); err != nil {
+	if err := l.Sync(SyncContext(l.Queue, key, d.Busy), key); err != nil {
 		d.Errors = append(d.Errors, err)
 		l.Queue.AddRateLimited(key)
 	} else {

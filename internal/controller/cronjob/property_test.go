@@ -66,7 +66,8 @@ func newRandomRun(t *testing.T, seed uint64) *randomRun {
 	s.faults = []float64{0, 0.02, 0.15}[rng.IntN(3)]
 	s.w.cluster.Fault = s.fault
 	if seed%3 == 0 {
-		s.w.busy = func() bool { return rng.IntN(3) > 0 }
+		load := rand.New(rand.NewPCG(seed, 44))
+		s.w.busy = func() bool { return load.IntN(3) > 0 }
 	}
 	for i := range 1 + rng.IntN(3) {
 		s.submit(fmt.Sprintf("c%d", i))

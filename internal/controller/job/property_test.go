@@ -48,7 +48,8 @@ func newRandomRun(t *testing.T, seed uint64) *randomRun {
 	s.faults = []float64{0, 0.02, 0.2}[rng.IntN(3)]
 	s.w.cluster.Fault = s.fault
 	if seed%3 == 0 {
-		s.w.Busy = func() bool { return rng.IntN(3) > 0 }
+		load := rand.New(rand.NewPCG(seed, 44))
+		s.w.Busy = func() bool { return load.IntN(3) > 0 }
 	}
 	if seed%5 == 0 {
 		s.w.cluster.PodWebhook = stripFinalizers

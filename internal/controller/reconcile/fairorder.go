@@ -23,6 +23,8 @@ const maxYielded = 2048
 // starts cannot starve a key: a Low key yields only to Normal keys that arrive within 500 ms of it.
 func (p Priority) headStart() time.Duration {
 	switch p {
+	case resumed:
+		return time.Hour
 	case Urgent:
 		return 2 * time.Minute
 	case Normal:
@@ -90,7 +92,7 @@ func (o *fairOrder) begin(key string, flow *limiter.Flow) {
 
 // promoteLocked hurries a running sync if an urgent one of the same key must wait for it.
 func (o *fairOrder) promoteLocked(key string) {
-	if p, ok := o.requested[key]; ok && p == Urgent && o.flows[key] != nil {
+	if p, ok := o.requested[key]; ok && p <= Urgent && o.flows[key] != nil {
 		o.flows[key].Promote()
 	}
 }

@@ -15,7 +15,8 @@ type Priority int
 
 // The priorities, highest first.
 const (
-	Urgent Priority = iota // deadlines and scheduled starts
+	resumed Priority = iota // a postponed status whose turn has come; behind a burst of starts, it would lose its minimum share
+	Urgent                  // deadlines and scheduled starts
 	Normal
 	Low // counter updates and cleanup
 	numPriorities

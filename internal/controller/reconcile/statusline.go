@@ -120,11 +120,11 @@ func (s *statusLine) hasRoom(line *namespaceLine) bool {
 // Leave implements StatusGate.
 func (s *statusLine) Leave(key string) {
 	for _, next := range s.passOn(key) {
-		s.queue.AddWithPriority(next, Urgent, 0) // ahead of new work, so that statuses keep their minimum share
+		s.queue.AddWithPriority(next, resumed, 0)
 	}
 }
 
-func (s *statusLine) passOn(key string) (resumed []string) {
+func (s *statusLine) passOn(key string) (placed []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.placed.Has(key) {
@@ -137,12 +137,12 @@ func (s *statusLine) passOn(key string) (resumed []string) {
 		line.waiting = line.waiting[1:]
 		s.postponed.Delete(next)
 		s.placed.Insert(next)
-		resumed = append(resumed, next)
+		placed = append(placed, next)
 	}
 	if line.places == 0 {
 		delete(s.lines, namespaceOf(key))
 	}
-	return resumed
+	return placed
 }
 
 // IsFull implements StatusGate.

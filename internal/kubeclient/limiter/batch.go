@@ -8,24 +8,13 @@ import (
 	"sync/atomic"
 )
 
-type untilKey struct{}
-
-// Until returns a context on which Each and SlowStartBatch make no further call once stop returns true.
-func Until(ctx context.Context, stop func() bool) context.Context {
-	return context.WithValue(ctx, untilKey{}, stop)
-}
-
-func isStopped(ctx context.Context) bool {
-	stop, ok := ctx.Value(untilKey{}).(func() bool)
-	return ok && stop()
-}
-
 // Each calls do(0) to do(n-1), each with a permit for its requests, and waits for them. do must not call Each. A panic in do stops
-// further calls and is raised again in the caller. Outside a Flow, the calls run in order. WithClass overrides class.
+// further calls and is raised again in the caller. Once ctx is canceled, the remaining calls are made without waiting. Outside a Flow,
+// the calls run in order. WithClass overrides class.
 func Each(ctx context.Context, class Class, n int, do func(i int)) {
 	f, ok := ctx.Value(flowKey{}).(*Flow)
 	if !ok || n == 0 {
-		for i := 0; i < n && !isStopped(ctx); i++ {
+		for i := range n {
 			do(i)
 		}
 		return
@@ -36,17 +25,14 @@ func Each(ctx context.Context, class Class, n int, do func(i int)) {
 	b := f.beginBatch(class, n)
 	defer b.end()
 	var calls sync.WaitGroup
+	idle := make(chan func()) // a goroutine that has sent a request has grown its stack, so it takes the next
 	var panicked atomic.Pointer[any]
-	for i := 0; i < n && panicked.Load() == nil && !isStopped(ctx); i++ {
+	for i := 0; i < n && panicked.Load() == nil; i++ {
 		p := b.next(n - i)
 		select {
 		case <-p.granted:
 			f.tokens.Add(1)
 		case <-ctx.Done(): // do's requests fail without being sent
-		}
-		if isStopped(ctx) {
-			f.limiter.release(p)
-			break
 		}
 		call := func() {
 			defer f.limiter.release(p)
@@ -57,12 +43,21 @@ func Each(ctx context.Context, class Class, n int, do func(i int)) {
 			}()
 			do(i)
 		}
-		if i < n-1 && ctx.Err() == nil {
-			calls.Go(call)
-		} else {
+		if i == n-1 || ctx.Err() != nil {
 			call()
+			continue
+		}
+		select {
+		case idle <- call:
+		default:
+			calls.Go(func() {
+				for next := call; next != nil; next = <-idle {
+					next()
+				}
+			})
 		}
 	}
+	close(idle)
 	calls.Wait()
 	if r := panicked.Load(); r != nil {
 		panic(*r)
@@ -118,7 +113,7 @@ func (b *batch) next(left int) *permit {
 
 func (b *batch) end() {
 	l := b.flow.limiter
-	for _, p := range b.requested { // after a panic or a stop
+	for _, p := range b.requested { // after a panic
 		l.release(p)
 	}
 	b.flow.inBatch.Store(false)
@@ -136,7 +131,7 @@ func (b *batch) end() {
 // returned false. A request that is bound to fail, such as one over quota, is then sent once instead of n times.
 func SlowStartBatch(ctx context.Context, n int, do func(i int) bool) {
 	var stop atomic.Bool
-	for first, size := 0, 1; first < n && !stop.Load() && !isStopped(ctx); first, size = first+size, 2*size {
+	for first, size := 0, 1; first < n && !stop.Load(); first, size = first+size, 2*size {
 		Each(ctx, Start, min(size, n-first), func(i int) {
 			if !do(first + i) {
 				stop.Store(true)

@@ -8,13 +8,25 @@ import (
 	"sync/atomic"
 )
 
+type untilKey struct{}
+
+// Until returns a context on which Each and SlowStartBatch make no further call once stop returns true.
+func Until(ctx context.Context, stop func() bool) context.Context {
+	return context.WithValue(ctx, untilKey{}, stop)
+}
+
+func isStopped(ctx context.Context) bool {
+	stop, ok := ctx.Value(untilKey{}).(func() bool)
+	return ok && stop()
+}
+
 // Each calls do(0) to do(n-1), each with a permit for its requests, and waits for them. do must not call Each. A panic in do stops
 // further calls and is raised again in the caller. Once ctx is canceled, the remaining calls are made without waiting. Outside a Flow,
 // the calls run in order. WithClass overrides class.
 func Each(ctx context.Context, class Class, n int, do func(i int)) {
 	f, ok := ctx.Value(flowKey{}).(*Flow)
 	if !ok || n == 0 {
-		for i := range n {
+		for i := 0; i < n && !isStopped(ctx); i++ {
 			do(i)
 		}
 		return
@@ -27,12 +39,16 @@ func Each(ctx context.Context, class Class, n int, do func(i int)) {
 	var calls sync.WaitGroup
 	idle := make(chan func()) // a goroutine that has sent a request has grown its stack, so it takes the next
 	var panicked atomic.Pointer[any]
-	for i := 0; i < n && panicked.Load() == nil; i++ {
+	for i := 0; i < n && panicked.Load() == nil && !isStopped(ctx); i++ {
 		p := b.next(n - i)
 		select {
 		case <-p.granted:
 			f.tokens.Add(1)
 		case <-ctx.Done(): // do's requests fail without being sent
+		}
+		if isStopped(ctx) {
+			f.limiter.release(p)
+			break
 		}
 		call := func() {
 			defer f.limiter.release(p)
@@ -113,7 +129,7 @@ func (b *batch) next(left int) *permit {
 
 func (b *batch) end() {
 	l := b.flow.limiter
-	for _, p := range b.requested { // after a panic
+	for _, p := range b.requested { // after a panic or a stop
 		l.release(p)
 	}
 	b.flow.inBatch.Store(false)
@@ -131,7 +147,7 @@ func (b *batch) end() {
 // returned false. A request that is bound to fail, such as one over quota, is then sent once instead of n times.
 func SlowStartBatch(ctx context.Context, n int, do func(i int) bool) {
 	var stop atomic.Bool
-	for first, size := 0, 1; first < n && !stop.Load(); first, size = first+size, 2*size {
+	for first, size := 0, 1; first < n && !stop.Load() && !isStopped(ctx); first, size = first+size, 2*size {
 		Each(ctx, Start, min(size, n-first), func(i int) {
 			if !do(first + i) {
 				stop.Store(true)

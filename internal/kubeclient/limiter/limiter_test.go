@@ -399,3 +399,21 @@ func TestCanceledBatchDoesNotWaitForTokens(t *testing.T) {
 		}
 	})
 }
+
+func TestStoppedBatchGivesUpItsPlaces(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newServer(0, time.Millisecond, 1)
+		wait := s.burst(t, 200, "PUT a/jobs")
+		var stop atomic.Bool
+		ctx, flow := s.NewFlow(Until(t.Context(), stop.Load), "a", func() {})
+		time.AfterFunc(5*time.Millisecond, func() { stop.Store(true); flow.Promote() })
+		begin := time.Now()
+		Each(ctx, Status, 100, func(i int) { t.Errorf("call %d was made after the stop", i) })
+		if took := time.Since(begin); took > 20*time.Millisecond {
+			t.Errorf("the batch ended after %v", took)
+		}
+		if wait(); len(s.namespaces) != 0 || s.running != 0 {
+			t.Errorf("an idle limiter keeps %d namespaces and %d requests", len(s.namespaces), s.running)
+		}
+	})
+}

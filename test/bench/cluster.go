@@ -53,9 +53,10 @@ type cluster struct {
 	stopWatches        context.CancelFunc
 
 	// Settings of the controller that depend on the scenario.
-	roundTrip            time.Duration
-	controllerKubeconfig string // "" means the cluster's own
-	leaderElect          bool
+	roundTrip             time.Duration
+	controllerKubeconfig  string // "" means the cluster's own
+	realControllerManager string // the binary of a running real cluster
+	leaderElect           bool
 
 	server, controller *process
 	builtIn            *process // kube-controller-manager next to the controller
@@ -91,6 +92,11 @@ func (c *cluster) startServer(ctx context.Context, binary string, env []string, 
 		return err
 	}
 	c.startSeconds = time.Since(begin).Seconds()
+	return c.connect(ctx)
+}
+
+// connect creates the clients and the namespaces, and starts the watches.
+func (c *cluster) connect(ctx context.Context) (err error) {
 	if c.config, err = clientcmd.BuildConfigFromFlags("", c.kubeconfig()); err != nil {
 		return err
 	}
@@ -158,6 +164,7 @@ func (c *cluster) remove() {
 		return
 	}
 	c.stopServer()
+	c.stopReal()
 	if err := os.RemoveAll(c.dir); err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)
 	}
@@ -194,7 +201,10 @@ func (c *cluster) startController(flags ...string) (err error) {
 func (c *cluster) controllerEnv() []string {
 	return []string{fmt.Sprint("GOGC=", c.gogc), "GOMEMLIMIT=off"}
 }
-func (c *cluster) builtInBinary() string { return filepath.Join(c.bin, "kube-controller-manager") }
+
+func (c *cluster) builtInBinary() string {
+	return cmp.Or(c.realControllerManager, filepath.Join(c.bin, "kube-controller-manager"))
+}
 
 func builtInArgs() []string {
 	return []string{"--controllers=job-controller,cronjob-controller,ttl-after-finished-controller", "--secure-port=0"}

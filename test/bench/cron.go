@@ -101,35 +101,29 @@ func (c *cluster) createRuns(ctx context.Context, jobs []string, spec batchv1.Jo
 
 // missedRuns counts the Jobs that did not exist by the next scheduled time.
 func (c *cluster) missedRuns(jobs []string) metric {
-	late := slices.DeleteFunc(c.seen.delays(submitted, jobCreated, jobs...), func(seconds float64) bool { return seconds < 60 })
-	return metric{"Missed runs", float64(len(late)), atMost(0)}
+	return metric{"Missed runs", float64(c.lateByAMinute(jobCreated, jobs)), atMost(0)}
+}
+
+func (c *cluster) lateByAMinute(m milestone, jobs []string) int {
+	return len(slices.DeleteFunc(c.seen.delays(submitted, m, jobs...), func(seconds float64) bool { return seconds < 60 }))
 }
 
 // runCronJobs runs n CronJobs until the Jobs of the last minute reach a milestone, or that minute is over. It returns
 // the expected Jobs, and the unrelated Jobs that it submitted during each burst.
 func (c *cluster) runCronJobs(ctx context.Context, n int, spec batchv1.JobSpec, until milestone) (jobs, unrelated []string, err error) {
-	at := firstScheduledTime(n)
-	cronJobs := numbered("cron", n)
-	err = forEach(cronJobs, func(name string) error {
-		return c.createCronJob(ctx, loadNamespace, name, everyMinuteFrom(at, c.minutes), spec)
-	})
+	var template batchv1.CronJob
+	template.Spec.JobTemplate.Spec = spec
+	at, minutes, err := c.scheduleEveryMinute(ctx, n, c.minutes, &template)
 	if err != nil {
 		return nil, nil, err
 	}
-	if time.Now().After(at) {
-		return nil, nil, errSlowSetup
-	}
 	sleep(ctx, time.Until(at))
 	c.beginLoad(ctx)
-	for range c.minutes {
-		for _, name := range cronJobs {
-			job := scheduledJob(name, at)
-			jobs = append(jobs, job)
-			c.seen.record(job, submitted, at)
-		}
+	for _, minute := range minutes {
+		jobs = append(jobs, minute...)
 		if c.side == floor {
 			sleep(ctx, time.Until(at))
-			if err := c.createRuns(ctx, jobs[len(jobs)-n:], spec); err != nil {
+			if err := c.createRuns(ctx, minute, spec); err != nil {
 				return nil, nil, err
 			}
 		}

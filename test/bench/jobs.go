@@ -4,9 +4,11 @@ package main
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
 )
 
 func (c *cluster) startJobController() error {
@@ -48,7 +50,16 @@ func (c *cluster) indexedJob(ctx context.Context) ([]metric, error) {
 	spec := jobSpec(0)
 	spec.CompletionMode, spec.Completions = new(batchv1.IndexedCompletion), new(int32(c.indexedPods))
 	spec.Parallelism = new(int32(min(c.indexedPods, 2000)))
-	return c.measureLoad(ctx, c.indexedPods, "pod", func() error { return c.runJobs(ctx, loadNamespace, spec, "indexed") })
+	metrics, err := c.measureLoad(ctx, c.indexedPods, "pod", func() error {
+		if err := c.runJobs(ctx, loadNamespace, spec, "indexed"); err != nil {
+			return err
+		}
+		// A side that removes finalizers after it has reported completion must not look cheaper.
+		tracked := func(o any) bool { return len(o.(*corev1.Pod).Finalizers) > 0 }
+		return c.await(ctx, "the finalizers to be removed", func() bool { return !slices.ContainsFunc(c.podStore.List(), tracked) })
+	})
+	none, several := c.seen.successes(indexKeys(c.indexedPods))
+	return append(metrics, metric{"Indexes that did not succeed exactly once", float64(none + several), atMost(0)}), err
 }
 
 func (c *cluster) idleJob(ctx context.Context) ([]metric, error) {

@@ -34,8 +34,9 @@ const (
 	bare      = "bare" // the OCI runtime alone
 )
 
-const defaultScenarios = "cron,cron-100ms,cron-2s,webhook-jobs,webhook-cronjobs,jobs,idle,other-pods,shape-1,shape-20,shape-500,shape-all," +
-	"managed,managed-forbid,managed-no-history,cron-spread,indexed-kills,up,up-jobs,up-idle"
+const defaultScenarios = "cron,cron-100ms,cron-2s,managed,managed-forbid,managed-no-history,cron-capacity,webhook-jobs," +
+	"webhook-cronjobs,jobs,idle,indexed,group,other-pods,shape-1,shape-20,shape-500,shape-all,cron-spread,indexed-kills," +
+	"up,up-jobs,up-idle,real-jobs"
 
 type options struct {
 	scenarios, sides, bin, controllerArgs, ociRuntime, profileDir string
@@ -46,7 +47,9 @@ type options struct {
 	vcjobs, nodes, gangs, gangSize, waitingGangs                                              int
 	upJobs, keptJobs, soakJobs, soakRate, batchJobs, runningPods                              int
 	distantCronJobs, hourlyCronJobs, indexes, otherPods, shapePods, schedulerNodes, pipelines int
-	managedCronJobs, managedMinutes                                                           int
+	managedCronJobs, managedMinutes, leaderKills, members, realJobs, vcjobPods                int
+	capacityDrover, capacityUpstream, capacityShipped                                         int
+	capacityMinutes, capacityPercent, capacityTrials                                          int
 	scales                                                                                    string
 	podRuntime, webhookDelay, rest, idle, spreadTime, timeout                                 time.Duration
 
@@ -70,11 +73,21 @@ func main() {
 	size(&o.jobs, "jobs", 1000, "Jobs in scenario jobs")
 	flag.DurationVar(&o.podRuntime, "run", 5*time.Second, "how long pods run in scenarios jobs and vcjobs")
 	size(&o.singleJobs, "single-jobs", 15, "Jobs that run one after another in scenarios idle, up, host-pods and oci-pods")
-	size(&o.indexedPods, "indexed-pods", 2000, "pods in scenarios indexed and vcjob-large")
+	size(&o.indexedPods, "indexed-pods", 50000, "pods in scenario indexed")
+	size(&o.vcjobPods, "vcjob-pods", 2000, "pods in scenario vcjob-large")
+	size(&o.members, "members", 5000, "Jobs in scenario group")
+	size(&o.realJobs, "real-jobs", 1000, "Jobs in scenario real-jobs")
 	size(&o.cronJobs, "cronjobs", 2000, "CronJobs in scenarios cron and cron-100ms")
 	size(&o.distantCronJobs, "distant-cronjobs", 160, "CronJobs in scenario cron-2s")
 	size(&o.managedCronJobs, "managed-cronjobs", 1000, "CronJobs in the managed scenarios")
 	size(&o.managedMinutes, "managed-minutes", 10, "length of the managed scenarios, 1 to 30")
+	size(&o.capacityDrover, "capacity-drover", 6000, "CronJobs in Drover's first trial of scenario cron-capacity")
+	size(&o.capacityUpstream, "capacity-upstream", 3500, "the same for the side upstream")
+	size(&o.capacityShipped, "capacity-shipped", 250, "the same for the side shipped")
+	size(&o.capacityMinutes, "capacity-minutes", 5, "length of a trial in scenario cron-capacity, 1 to 30")
+	size(&o.capacityPercent, "capacity-resolution", 10, "cron-capacity ends when a trial has failed at most this many percent above a pass")
+	size(&o.capacityTrials, "capacity-trials", 8, "most trials per side in scenario cron-capacity")
+	size(&o.leaderKills, "leader-kills", 3, "kills in scenario cron-spread, at even intervals")
 	size(&o.hourlyCronJobs, "hourly-cronjobs", 100000, "CronJobs in scenario cron-spread")
 	flag.DurationVar(&o.spreadTime, "spread-time", 20*time.Minute, "length of scenario cron-spread")
 	size(&o.indexes, "indexes", 100000, "indexes in scenario indexed-kills")
@@ -123,6 +136,10 @@ func main() {
 }
 
 func (o *options) run(ctx context.Context) error {
+	if err := checkRealCluster(); err != nil && o.scenarios == defaultScenarios {
+		fmt.Fprintf(os.Stderr, "bench: %v, so it is left out\n", err)
+		o.scenarios = strings.TrimSuffix(o.scenarios, ",real-jobs")
+	}
 	var sides, measured []string
 	for text := range strings.SplitSeq(o.scales, ",") {
 		factor, err := strconv.ParseFloat(text, 64)
@@ -157,7 +174,7 @@ func (o *options) scaled(factor float64) *options {
 	s := *o
 	for _, size := range []*int{
 		&s.jobs, &s.indexedPods, &s.cronJobs, &s.distantCronJobs, &s.suspendedCronJobs, &s.hourlyCronJobs, &s.finishedJobs, &s.stuck,
-		&s.indexes, &s.otherPods, &s.shapePods, &s.schedulerNodes, &s.managedCronJobs,
+		&s.indexes, &s.otherPods, &s.shapePods, &s.schedulerNodes, &s.managedCronJobs, &s.members, &s.vcjobPods,
 	} {
 		*size = max(1, int(float64(*size)*factor))
 	}
@@ -166,8 +183,11 @@ func (o *options) scaled(factor float64) *options {
 
 // selectScenarios returns the scenarios of -scenarios, with the sides of -sides.
 func (o *options) selectScenarios() (selected []scenario, err error) {
-	if max(o.minutes, o.managedMinutes) > scheduleMinutes {
-		return nil, fmt.Errorf("-minutes and -managed-minutes must be at most %d", scheduleMinutes)
+	if max(o.minutes, o.managedMinutes, o.capacityMinutes) > scheduleMinutes {
+		return nil, fmt.Errorf("-minutes, -managed-minutes and -capacity-minutes must be at most %d", scheduleMinutes)
+	}
+	if least := time.Duration(o.leaderKills+1) * minKillInterval; o.spreadTime < least {
+		return nil, fmt.Errorf("-spread-time must be at least %v with -leader-kills %d", least, o.leaderKills)
 	}
 	all := scenarios(o)
 	for name := range strings.SplitSeq(o.scenarios, ",") {
@@ -194,7 +214,11 @@ func (o *options) measure(ctx context.Context, s scenario) ([][]metric, error) {
 	var c *cluster
 	defer func() { c.remove() }()
 	results := make([][]metric, len(s.sides))
-	for pair := range o.pairs {
+	pairs := o.pairs
+	if s.once {
+		pairs = 1
+	}
+	for pair := range pairs {
 		for turn := range s.sides {
 			begin, i := time.Now(), (pair+turn)%len(s.sides) // no side always runs first
 			if c == nil || !s.reuseCluster {
@@ -205,7 +229,7 @@ func (o *options) measure(ctx context.Context, s scenario) ([][]metric, error) {
 			if err != nil {
 				return nil, fmt.Errorf("%s: %w", s.sides[i], err)
 			}
-			fmt.Fprintf(os.Stderr, "%s %d/%d %s (%v): %v\n", s.name, pair+1, o.pairs, s.sides[i], time.Since(begin).Round(time.Second), metrics)
+			fmt.Fprintf(os.Stderr, "%s %d/%d %s (%v): %v\n", s.name, pair+1, pairs, s.sides[i], time.Since(begin).Round(time.Second), metrics)
 			results[i] = append(results[i], metrics...)
 		}
 	}

@@ -90,7 +90,8 @@ func (c *cluster) adoptedCronJobs(ctx context.Context, policy batchv1.Concurrenc
 		{"Pods left", float64(pods), atMost(float64(allowed))},
 	}
 	if c.builtIn != nil {
-		metrics = append(metrics, metric{"Built-in controllers' CPU per run (ms)", (c.builtIn.cpuMillis() - builtInCPU) / float64(len(jobs)), nil})
+		used := c.builtIn.cpuMillis() - builtInCPU
+		metrics = append(metrics, metric{"Built-in controllers' CPU per run (ms)", used / float64(len(jobs)), nil})
 	}
 	return append(metrics, cost[1:]...), nil // the schedule sets the rate
 }

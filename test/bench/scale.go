@@ -25,10 +25,7 @@ func (c *cluster) indexesUnderKills(ctx context.Context) ([]metric, error) {
 	spec := jobSpec(0)
 	spec.CompletionMode, spec.BackoffLimitPerIndex = new(batchv1.IndexedCompletion), new(int32(1))
 	spec.Completions, spec.Parallelism = new(int32(c.indexes)), new(int32(min(c.indexes/indexKills+1, indexParallelism)))
-	indexes := make([]string, c.indexes)
-	for i := range indexes {
-		indexes[i] = fmt.Sprint("indexed/", i)
-	}
+	indexes := indexKeys(c.indexes)
 	begin := time.Now()
 	if err := c.createJobs(ctx, loadNamespace, spec, "indexed"); err != nil {
 		return nil, err
@@ -59,6 +56,15 @@ func (c *cluster) indexesUnderKills(ctx context.Context) ([]metric, error) {
 		{"Indexes per second", float64(c.indexes) / seconds, nil},
 		c.peakMemory(),
 	}, nil
+}
+
+// indexKeys returns the keys under which the timeline counts the pods of the Job "indexed".
+func indexKeys(n int) []string {
+	keys := make([]string, n)
+	for i := range keys {
+		keys[i] = fmt.Sprint("indexed/", i)
+	}
+	return keys
 }
 
 // podsWithoutJobs measures the memory of a restarted controller with and without pods that no Job owns. Half of them have another

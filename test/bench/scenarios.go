@@ -20,22 +20,39 @@ var bestUpstreamWorkers = map[string]uint{"jobs": 50, "cron-100ms": 200, "cron-2
 type scenario struct {
 	name, workload string
 	sides          []string
-	setUp          func(*cluster, context.Context) error // starts the processes of the side
+	setUp          func(*cluster, context.Context) error // starts the processes of the side; nil if run does that
 	run            func(*cluster, context.Context) ([]metric, error)
 	reuseCluster   bool // all runs share one API server; otherwise each gets a new one
+	once           bool // one run per side, whatever -pairs says
+}
+
+// withTarget sets the target of a metric that other scenarios report without one.
+func (s scenario) withTarget(name string, t *target) scenario {
+	run := s.run
+	s.run = func(c *cluster, ctx context.Context) ([]metric, error) {
+		metrics, err := run(c, ctx)
+		if i := slices.IndexFunc(metrics, func(m metric) bool { return m.name == name }); i >= 0 {
+			metrics[i].target = t
+		}
+		return metrics, err
+	}
+	return s
 }
 
 func scenarios(o *options) []scenario {
 	type runFunc = func(*cluster, context.Context) ([]metric, error)
 	jobs := func(name string, run runFunc, format string, args ...any) scenario {
-		return scenario{name, fmt.Sprintf(format, args...), []string{drover, upstream}, (*cluster).setUpJobs, run, name == "idle" || name == "restart"}
+		return scenario{
+			name: name, workload: fmt.Sprintf(format, args...), sides: []string{drover, upstream},
+			setUp: (*cluster).setUpJobs, run: run, reuseCluster: name == "idle" || name == "restart",
+		}
 	}
 	volcano := func(name, gang string, run runFunc, workload string, others ...string) scenario {
 		setUp := func(c *cluster, ctx context.Context) error { return c.setUpVolcano(ctx, gang) }
-		return scenario{name, workload, append([]string{drover}, others...), setUp, run, false}
+		return scenario{name: name, workload: workload, sides: append([]string{drover}, others...), setUp: setUp, run: run}
 	}
 	standalone := func(name string, run runFunc, workload string, others ...string) scenario {
-		return scenario{name, workload, append([]string{drover}, others...), (*cluster).setUpStandalone, run, false}
+		return scenario{name: name, workload: workload, sides: append([]string{drover}, others...), setUp: (*cluster).setUpStandalone, run: run}
 	}
 	with := func(s scenario, sides ...string) scenario {
 		s.sides = sides
@@ -69,19 +86,30 @@ func scenarios(o *options) []scenario {
 		jobs("webhook-cronjobs", (*cluster).stuckCronJobs, "%d CronJobs behind a %v Job webhook", o.stuck, o.webhookDelay),
 		jobs("jobs", (*cluster).manyJobs, "%d Jobs whose pods run %v", o.jobs, o.podRuntime),
 		jobs("idle", (*cluster).idleJob, "One Job on an idle cluster"),
-		jobs("indexed", (*cluster).indexedJob, "One Indexed Job of %d pods", o.indexedPods),
-		with(burst("cron", 0.6), drover, upstream, shipped, floor),
+		jobs("indexed", (*cluster).indexedJob, "One Indexed Job of %d pods", o.indexedPods).
+			withTarget("Pods per second", ratioAtLeast(1)).withTarget("Controller CPU per pod (ms)", ratioAtMost(0.7)),
+		with(jobs("group", (*cluster).largeGroup, "%d members of one concurrency group", o.members), drover),
+		with(burst("cron", 0.6), drover, upstream, shipped, floor).withTarget("Controller peak memory (MiB)", ratioAtMost(0.9)),
 		delayed(burst("cron-100ms", 0.4), 100*time.Millisecond),
-		delayed(suspended("cron-2s", o.distantCronJobs), 2*time.Second),
+		delayed(suspended("cron-2s", o.distantCronJobs), 2*time.Second).withTarget("Scheduled time to Job, p99 (s)", ratioAtMost(1)),
 		suspended("cron-suspended", o.suspendedCronJobs),
-		with(jobs("cron-spread", (*cluster).spreadCronJobs, "%d hourly CronJobs with spread, %v, %d leader kills", o.hourlyCronJobs, o.spreadTime, leaderKills), drover),
+		with(jobs("cron-spread", (*cluster).spreadCronJobs, "%d hourly CronJobs with spread, %v, %d leader kills",
+			o.hourlyCronJobs, o.spreadTime, o.leaderKills), drover),
+		{
+			name: "cron-capacity", workload: fmt.Sprintf("Every-minute CronJobs for %d minutes", o.capacityMinutes),
+			sides: []string{drover, upstream, shipped}, run: (*cluster).cronCapacity, once: true,
+		},
+		{
+			name: "real-jobs", workload: fmt.Sprintf("%d Jobs on a real node", o.realJobs),
+			sides: []string{drover, upstream}, setUp: (*cluster).setUpReal, run: (*cluster).manyRealJobs,
+		},
 		with(jobs("indexed-kills", (*cluster).indexesUnderKills, "One Job of %d indexes, 1%% failures, %d kills", o.indexes, indexKills), drover),
 		jobs("other-pods", (*cluster).podsWithoutJobs, "%d pods without a Job", o.otherPods),
 		shape("shape-1", 1), shape("shape-20", 20), shape("shape-500", 500), shape("shape-all", o.shapePods),
 		jobs("restart", (*cluster).restart, "Restart with %d finished Jobs and their pods", o.finishedJobs),
 
 		volcano("vcjobs", "native", (*cluster).manyVolcanoJobs, fmt.Sprintf("%d Volcano Jobs whose pods run %v", o.vcjobs, o.podRuntime)),
-		volcano("vcjob-large", "none", (*cluster).largeVolcanoJob, fmt.Sprintf("One Volcano Job of %d pods", o.indexedPods)),
+		volcano("vcjob-large", "none", (*cluster).largeVolcanoJob, fmt.Sprintf("One Volcano Job of %d pods", o.vcjobPods)),
 		volcano("gangs", "native", (*cluster).manyGangs, fmt.Sprintf("%d queued gangs of %d", o.gangs, o.gangSize), scheduler),
 		volcano("gangs-waiting", "native", (*cluster).gangsInFullQueue, fmt.Sprintf("%d gangs in a full queue", o.waitingGangs)),
 
@@ -90,8 +118,11 @@ func scenarios(o *options) []scenario {
 		standalone("up-idle", (*cluster).idleCluster, "Idle standalone cluster"),
 		standalone("soak", (*cluster).soak, fmt.Sprintf("%d runs of one CronJob", o.soakJobs)),
 
-		{"host-pods", "Host runtime", []string{drover}, (*cluster).setUpHostPods, (*cluster).podCost, false},
-		{"oci-pods", "OCI runtime", []string{drover, podman, bare}, (*cluster).setUpOCIPods, (*cluster).podCost, false},
+		{name: "host-pods", workload: "Host runtime", sides: []string{drover}, setUp: (*cluster).setUpHostPods, run: (*cluster).podCost},
+		{
+			name: "oci-pods", workload: "OCI runtime", sides: []string{drover, podman, bare},
+			setUp: (*cluster).setUpOCIPods, run: (*cluster).podCost,
+		},
 	}, managedScenarios(o), pipelineScenarios(o.pipelines))
 }
 
@@ -106,8 +137,10 @@ func scenarioNames() string {
 func (c *cluster) runScenario(ctx context.Context, s scenario, side string) ([]metric, error) {
 	c.side = side
 	defer c.stopController()
-	if err := s.setUp(c, ctx); err != nil {
-		return nil, err
+	if s.setUp != nil {
+		if err := s.setUp(c, ctx); err != nil {
+			return nil, err
+		}
 	}
 	metrics, err := s.run(c, ctx)
 	return metrics, errors.Join(err, c.profiles.Wait())

@@ -45,9 +45,9 @@ func (c *cluster) manyVolcanoJobs(ctx context.Context) ([]metric, error) {
 func (c *cluster) largeVolcanoJob(ctx context.Context) ([]metric, error) {
 	var tasks []batch.TaskSpec
 	for i, name := range numbered("task", 4) {
-		tasks = append(tasks, batch.TaskSpec{Name: name, Replicas: int32((c.indexedPods + i) / 4), Template: jobSpec(0).Template})
+		tasks = append(tasks, batch.TaskSpec{Name: name, Replicas: int32((c.vcjobPods + i) / 4), Template: jobSpec(0).Template})
 	}
-	return c.runVolcanoJobs(ctx, c.indexedPods, "pod", []string{"large"}, tasks...)
+	return c.runVolcanoJobs(ctx, c.vcjobPods, "pod", []string{"large"}, tasks...)
 }
 
 // runVolcanoJobs measures from the first create until all Jobs are Completed.

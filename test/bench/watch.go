@@ -37,6 +37,7 @@ const (
 	podBound // recorded under the name of the pod
 	podReady
 	podSucceeded
+	statusWaiting // for a slot in its group
 	statusStarted
 	statusReady
 	statusComplete
@@ -108,6 +109,20 @@ func (t *timeline) record(job string, m milestone, at time.Time) {
 	if t.times[m][job].IsZero() {
 		t.times[m][job] = at
 	}
+}
+
+// overlaps counts the Jobs whose pod was created before that of the previous one had succeeded. One watch reports both, in order.
+func (t *timeline) overlaps(jobs []string) (n int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	created := t.times[podCreated]
+	jobs = slices.SortedFunc(slices.Values(jobs), func(a, b string) int { return created[a].Compare(created[b]) })
+	for i := 1; i < len(jobs); i++ {
+		if created[jobs[i]].Before(t.times[podSucceeded][jobs[i-1]]) {
+			n++
+		}
+	}
+	return n
 }
 
 // secondsToFirst returns how long after since the first Job reached m.
@@ -223,8 +238,11 @@ func (c *cluster) observeJob(o any) {
 		c.failedJob.Store(&j.Name)
 	}
 	for _, condition := range j.Status.Conditions {
-		if condition.Reason == batchv1.JobReasonDeadlineExceeded {
+		switch condition.Reason {
+		case batchv1.JobReasonDeadlineExceeded:
 			c.seen.record(j.Name, deadlineEnforced, now)
+		case "WaitingForGroup":
+			c.seen.record(j.Name, statusWaiting, now)
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"k8s.io/client-go/tools/cache"
 
 	"github.com/drover-dev/drover/internal/controller/reconcile"
+	"github.com/drover-dev/drover/internal/core/cronjob"
 	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/core/run"
 )
@@ -68,13 +69,13 @@ func (c *Controller[C, J]) addHandlers(crons, jobs cache.SharedIndexInformer) er
 		return fmt.Errorf("indexing the Jobs of CronJobs: %w", err)
 	}
 	c.crons, c.jobs = crons.GetIndexer(), jobs.GetIndexer()
-	cronHandler, err := crons.AddEventHandler(reconcile.HandlerOf(c.enqueue, c.cronUpdated, c.cronDeleted))
+	cronHandler, err := crons.AddEventHandler(withList(reconcile.HandlerOf(c.enqueue, c.cronUpdated, c.cronDeleted), c.cronListed))
 	if err != nil {
 		return fmt.Errorf("watching CronJobs: %w", err)
 	}
-	handler := reconcile.HandlerOf(c.enqueueOwner, c.childUpdated, c.childDeleted)
-	jobHandler, err := jobs.AddEventHandler(cache.ResourceEventHandlerFuncs{
-		AddFunc: func(o any) { handler.OnAdd(o, false) }, UpdateFunc: handler.OnUpdate,
+	handler := withList(reconcile.HandlerOf(c.enqueueOwner, c.childUpdated, c.childDeleted), c.childListed)
+	jobHandler, err := jobs.AddEventHandler(cache.ResourceEventHandlerDetailedFuncs{
+		AddFunc: handler.OnAdd, UpdateFunc: handler.OnUpdate,
 		DeleteFunc: func(o any) {
 			if j, isFinalState := o.(J); isFinalState {
 				c.childStopped(j)
@@ -87,6 +88,39 @@ func (c *Controller[C, J]) addHandlers(crons, jobs cache.SharedIndexInformer) er
 	}
 	c.synced = []cache.InformerSynced{jobHandler.HasSynced, func() bool { return c.forbidden.Load() || cronHandler.HasSynced() }}
 	return nil
+}
+
+// withList returns a handler that passes the objects of the initial list to listed instead.
+func withList[T any](handler cache.ResourceEventHandler, listed func(T)) cache.ResourceEventHandler {
+	return cache.ResourceEventHandlerDetailedFuncs{
+		AddFunc: func(o any, initial bool) {
+			if initial {
+				listed(o.(T))
+			} else {
+				handler.OnAdd(o, false)
+			}
+		},
+		UpdateFunc: handler.OnUpdate, DeleteFunc: handler.OnDelete,
+	}
+}
+
+// cronListed plans the first sync of a CronJob. With 100,000 of them that pass takes many seconds, so each gets its alarm now: a run
+// that is overdue, or becomes due meanwhile, then goes first.
+func (c *Controller[C, J]) cronListed(cron C) {
+	c.trackDependencies(cron, false)
+	key, facts := reconcile.KeyOf(cron), c.kind.facts(cron)
+	if role := c.role(facts); role != spec.Observer {
+		rules := spec.ParseRules(role, facts, c.zones.load, c.cfg.Local)
+		c.alarms.set(startAlarm(key, facts, cronjob.EarliestStart(facts, rules, c.clock.Now())))
+	}
+	c.queue.AddWithPriority(key, reconcile.Background, 0)
+}
+
+// childListed leaves the CronJob of j to the first pass, which follows the list of Jobs. A held Job may have none.
+func (c *Controller[C, J]) childListed(j J) {
+	if c.kind.isHeld(j) {
+		c.queue.AddWithPriority(c.kind.holderKey(j), reconcile.Background, 0)
+	}
 }
 
 func (c *Controller[C, J]) enqueue(cron C) {

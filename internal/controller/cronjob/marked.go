@@ -16,6 +16,7 @@ import (
 
 	"github.com/drover-dev/drover/internal/apis/drover"
 	"github.com/drover-dev/drover/internal/controller/informers"
+	"github.com/drover-dev/drover/internal/controller/reconcile"
 	"github.com/drover-dev/drover/internal/core/cronjob"
 	"github.com/drover-dev/drover/internal/core/cronjob/record"
 	"github.com/drover-dev/drover/internal/core/cronjob/spec"
@@ -93,7 +94,7 @@ func (c *Controller[C, J]) setOptedIn(names sets.Set[string]) {
 	}
 	for _, key := range c.crons.ListKeys() {
 		if namespace, _, _ := strings.Cut(key, "/"); changed.Has(namespace) {
-			c.queue.Add(key)
+			c.queue.AddWithPriority(key, reconcile.Background, 0)
 		}
 	}
 }

@@ -89,7 +89,7 @@ func watchResource[C, J apiObject, T droverclient.Object](c *Controller[C, J], c
 				"effect", effect, "fix", droverclient.InstallHint, "err", cause)
 		}
 		for _, key := range c.crons.ListKeys() {
-			c.queue.AddWithPriority(key, reconcile.Low, 0)
+			c.queue.AddWithPriority(key, reconcile.Background, 0)
 		}
 		for _, b := range c.backfills.cache.List() { // also those without a CronJob
 			c.backfillChanged(b.(*v1alpha1.Backfill))
@@ -114,7 +114,7 @@ func (c *Controller[C, J]) historyChanged(h *v1alpha1.CronJobHistory) {
 			state.history.Reset()
 		}
 	}
-	c.queue.AddWithPriority(key, reconcile.Low, 0)
+	c.queue.AddWithPriority(key, reconcile.Background, 0) // a start lists them all
 	c.cfg.Dependencies.changed(c.stepKey(key), reconcile.Normal)
 }
 

@@ -214,13 +214,18 @@ func (s *cronSync[C, J]) refresh(ctx context.Context) error {
 	return errOutdated
 }
 
-// setAlarm plans the next sync, for the next decision or one of the earlier times. Of
-// the CronJobs that are due at once, those with the shortest deadline start first.
-func (s *cronSync[C, J]) setAlarm(earlier ...time.Time) {
-	next := alarm{key: s.key, time: s.state.wakeAt, priority: reconcile.Urgent, slack: maxSlack}
-	if deadline := s.facts.Spec.StartingDeadline; deadline != nil {
-		next.slack = min(*deadline, maxSlack)
+// startAlarm returns the alarm for a decision. Of the CronJobs that are due at once, those with the shortest deadline start first.
+func startAlarm(key string, cron *spec.CronJob, at time.Time) alarm {
+	a := alarm{key: key, time: at, priority: reconcile.Urgent, slack: maxSlack}
+	if deadline := cron.Spec.StartingDeadline; deadline != nil {
+		a.slack = min(*deadline, maxSlack)
 	}
+	return a
+}
+
+// setAlarm plans the next sync, for the next decision or one of the earlier times.
+func (s *cronSync[C, J]) setAlarm(earlier ...time.Time) {
+	next := startAlarm(s.key, s.facts, s.state.wakeAt)
 	if s.role == spec.Observer {
 		next.priority = reconcile.Low
 	}

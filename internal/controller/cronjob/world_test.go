@@ -103,10 +103,10 @@ func (w *cronWorld) start() {
 		reconciletest.Must(w.t, w.cronCache.Add(cron))
 	}
 	for _, cron := range w.cluster.CronJobs() {
-		w.c.enqueue(cron)
+		w.c.cronListed(cron)
 	}
 	for _, j := range w.cluster.Jobs() {
-		w.c.enqueueOwner(slimmed(j))
+		w.c.childListed(slimmed(j))
 	}
 	w.c.cfg.Dependencies.join(w.c.kind.name, w.c)
 	w.alive = w.clock.Now()

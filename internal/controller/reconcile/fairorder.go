@@ -29,6 +29,8 @@ func (p Priority) headStart() time.Duration {
 		return 2 * time.Minute
 	case Normal:
 		return 500 * time.Millisecond
+	case Background:
+		return -time.Minute
 	default:
 		return 0
 	}

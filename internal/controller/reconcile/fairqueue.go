@@ -18,7 +18,8 @@ const (
 	resumed Priority = iota // a postponed status whose turn has come; behind a burst of starts, it would lose its minimum share
 	Urgent                  // deadlines and scheduled starts
 	Normal
-	Low // counter updates and cleanup
+	Low        // counter updates and cleanup
+	Background // a pass over all objects, which other work must not queue behind
 	numPriorities
 )
 

@@ -79,6 +79,27 @@ func Decide(o Observed) Plan {
 	return d.result()
 }
 
+// EarliestStart returns when c may next start a Job, which is in the past if a run is overdue, or the zero time. It is far cheaper
+// than Decide, because it reads neither the history nor the Jobs. So it can name a time that Decide then skips.
+func EarliestStart(c *spec.CronJob, r *spec.Rules, now time.Time) time.Time {
+	if c.Spec.Suspend || c.Deleting || r.Schedule == nil || r.ZoneErr != nil {
+		return time.Time{}
+	}
+	from := c.Status.LastSchedule
+	if from.IsZero() {
+		from = c.Created
+	}
+	// Times beyond the deadline never start. They still count for "@every", whose phase they carry.
+	if deadline := c.Spec.StartingDeadline; deadline != nil && r.Schedule.Every() == 0 {
+		from = spec.Later(from, now.Add(-r.Offset-*deadline-time.Second))
+	}
+	next := r.Schedule.Next(from)
+	if next.IsZero() {
+		return next
+	}
+	return next.Add(r.Offset)
+}
+
 // decision builds a Plan.
 type decision struct {
 	o Observed

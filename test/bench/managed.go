@@ -11,6 +11,7 @@ import (
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/drover-dev/drover/internal/core/cronjob/spec"
 	"github.com/drover-dev/drover/internal/core/job"
@@ -72,13 +73,18 @@ func (c *cluster) adoptedCronJobs(ctx context.Context, policy batchv1.Concurrenc
 	}
 	jobs := slices.Concat(minutes...)
 	allowed := c.managedCronJobs * min(int(historyLimit), c.managedMinutes)
-	sleep(ctx, time.Until(first.Add(-time.Second))) // leaves time to read the API server's counters
+	sleep(ctx, time.Until(first.Add(-5*time.Second))) // leaves time to read the API server's counters
 	builtInCPU := c.builtIn.cpuMillis()
 	cost, err := c.measureLoad(ctx, len(jobs), "run", func() error { return c.awaitPruned(ctx, first, minutes, allowed) })
 	if err != nil {
 		return nil, err
 	}
 	finished, pods := c.leftInLoadNamespace()
+	builtInCPU = c.builtIn.cpuMillis() - builtInCPU
+	confused, err := c.countEventsWithReason(ctx, "FailedDelete", "MissingJob")
+	if err != nil {
+		return nil, err
+	}
 	withoutSuccess, _ := c.seen.successes(jobs)
 	metrics := []metric{
 		c.missedRuns(jobs),
@@ -88,12 +94,23 @@ func (c *cluster) adoptedCronJobs(ctx context.Context, policy batchv1.Concurrenc
 		{"Scheduled time to Complete, p99 (s)", quantile(c.seen.delays(submitted, statusComplete, jobs...), 0.99), nil},
 		{"Finished Jobs left", float64(finished), atMost(float64(allowed))},
 		{"Pods left", float64(pods), atMost(float64(allowed))},
+		{"Events FailedDelete and MissingJob", float64(confused), atMost(0)}, // signs of two controllers that prune the same Jobs
 	}
 	if c.builtIn != nil {
-		used := c.builtIn.cpuMillis() - builtInCPU
-		metrics = append(metrics, metric{"Built-in controllers' CPU per run (ms)", used / float64(len(jobs)), nil})
+		metrics = append(metrics, metric{"Built-in controllers' CPU per run (ms)", builtInCPU / float64(len(jobs)), nil})
 	}
 	return append(metrics, cost[1:]...), nil // the schedule sets the rate
+}
+
+func (c *cluster) countEventsWithReason(ctx context.Context, reasons ...string) (n int, err error) {
+	for _, reason := range reasons {
+		list, err := c.client.CoreV1().Events(loadNamespace).List(ctx, metav1.ListOptions{FieldSelector: "reason=" + reason})
+		if err != nil {
+			return 0, err
+		}
+		n += len(list.Items)
+	}
+	return n, nil
 }
 
 // awaitPruned waits in each minute until its Jobs are complete and at most allowed are left, or the minute is over.

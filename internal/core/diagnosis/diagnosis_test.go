@@ -451,6 +451,14 @@ func TestVolcanoWorkloads(t *testing.T) {
 	}.check(t)
 }
 
+func TestWithdrawnGangWithAMissingClaim(t *testing.T) {
+	const message = `its pods were not scheduled in time; check its PersistentVolumeClaim "data" (scheduler: internal error)`
+	d := diagnosis.Diagnose(observed{Workload: volcanoJob(batch.Pending, "PodGroupPending", message, 0)})
+	if want := "Check that the PersistentVolumeClaim exists and can be bound."; d.NextStep != want {
+		t.Errorf("the next step is %q, want %q", d.NextStep, want)
+	}
+}
+
 func TestStartConditions(t *testing.T) {
 	held := func(reason, message string) observed {
 		return observed{Workload: newJob(func(j *batchv1.Job) {

@@ -81,7 +81,7 @@ func inQueue(queue, why string) *Diagnosis {
 	case strings.Contains(why, "no node matches"), strings.Contains(why, "even when they are empty"):
 		d.State, d.Category, d.Summary, d.NextStep = Stuck, Unschedulable, why, checkSelector
 	case strings.Contains(why, "not scheduled in time"), strings.Contains(why, "was withdrawn"):
-		d = noNode(scheduler)
+		d = noNode(joined(why, scheduler)) // admission names a missing claim if the scheduler does not
 		d.Summary = joined(why, trimSchedulerMessage(scheduler))
 	case strings.Contains(why, "can never fit"):
 		d.State, d.NextStep = Stuck, "Request less, or add capacity to the queue or the cluster."

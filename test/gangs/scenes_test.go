@@ -33,6 +33,7 @@ func TestScenes(t *testing.T) {
 		"packing": smallJobsShareANode, "victims": victimsAreEvictedOnce, "lowered": loweredCapabilityStopsAGang,
 		"parents": parentsShareByWeight, "stream": largeGangPassesAStream, "explain": explainTellsWaitingFromStuck,
 		"quota": loweredQuotaStopsAGang, "volumes": preemptorWaitsForItsVolume, "plain": releasedPlainPodIsNotStuck,
+		"unbound": victimWithoutNodesFiresNoPolicy,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -74,6 +75,20 @@ func victimsAreEvictedOnce(p *pool) {
 	p.checkPreemptions()
 	if kept, abandoned := p.checkGuards(); kept == 0 || abandoned > 0 {
 		p.tb.Errorf("room was kept for its gang %d times, and given up %d times", kept, abandoned)
+	}
+}
+
+func victimWithoutNodesFiresNoPolicy(p *pool) {
+	p.addNodes(1)
+	p.addQueues(queue{name: "q", preempts: true})
+	low := p.submit(workload{name: "low", queue: "q", pods: 2, gpus: 4, spreadOver: absentKey, onEviction: batch.TerminateJobAction})
+	p.awaitMessage(low, "missing required label")
+	high := p.submit(workload{name: "high", queue: "q", pods: 1, gpus: gpusPerNode, urgent: true})
+	p.await("low is preempted", func() bool { return low.preemptions[high.name] > 0 && len(p.podsOf(low)) == 0 })
+	p.finish(high)
+	p.await("low is admitted again, or has ended", func() bool { return len(p.podsOf(low)) == 2 || low.status.State.Phase != batch.Pending })
+	if low.status.State.Phase != batch.Pending {
+		p.tb.Errorf("low has never run, and is %+v", low.status.State)
 	}
 }
 

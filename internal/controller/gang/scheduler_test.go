@@ -272,6 +272,40 @@ func TestPreemptorThatWantsOnePodPerNodeFreesEnoughNodes(t *testing.T) {
 	w.expectRunning("high=2 new=0 old=0")
 }
 
+func TestPreemptorEvictsOnlyBoundPodsAndGetsTheirRoomAcrossARestart(t *testing.T) {
+	for name, tc := range map[string]struct {
+		tasks   []batch.TaskSpec
+		need    int64
+		evicted []string
+	}{
+		"a gang that has not started": {[]batch.TaskSpec{rejected(task("t", 2, 2, 4))}, 8, nil},
+		"the surplus of a gang":       {[]batch.TaskSpec{task("master", 1, 1, 2), rejected(task("t", 3, 0, 2))}, 6, nil},
+		"a gang with its surplus":     {[]batch.TaskSpec{task("master", 1, 1, 2), rejected(task("t", 3, 0, 2))}, 8, []string{"low-master-0"}},
+		"surplus that runs":           {[]batch.TaskSpec{task("t", 2, 1, 4)}, 4, []string{"low-t-1"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			for restartAt := range 4 {
+				w := newWorld(t, 100)
+				w.enablePreemption(8)
+				w.job("low", failsIfEvicted, tc.tasks...)
+				w.wait(5 * time.Second)
+				if used := w.used(func(*corev1.Pod) bool { return true }); used != 8 {
+					t.Fatalf("low has pods for %d CPUs, want 8", used)
+				}
+				w.job("high", urgent, task("t", 1, 1, tc.need))
+				for i := range 10 {
+					if w.tick(time.Second); i == restartAt {
+						w.restart()
+					}
+				}
+				if len(w.running("high")) != 1 || !slices.Equal(w.evicted, tc.evicted) {
+					t.Fatalf("with a restart at step %d: evicted %q, want %q, and high running:\n%s", restartAt, w.evicted, tc.evicted, w)
+				}
+			}
+		})
+	}
+}
+
 func TestNoPreemptionForAConstraintThatAdmissionCannotEvaluate(t *testing.T) {
 	for name, constrain := range map[string]func(*corev1.PodSpec){
 		"topology spread constraints": func(s *corev1.PodSpec) { *s = rejected(task("t", 1, 1, 8)).Template.Spec },
@@ -493,6 +527,36 @@ func TestQueueRaisesAShortWaitingTime(t *testing.T) {
 		w.succeed("a")
 		w.settle()
 		w.expectRunning(want)
+	}
+}
+
+func TestJobThatIsCreatedAgainUnderItsNameStartsOver(t *testing.T) {
+	for name, restart := range map[string]bool{"under the same leader": false, "under the next": true} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, 8)
+			w.job("withdrawn", batch.JobSpec{}, rejected(task("t", 2, 2, 4)))
+			w.wait(70 * time.Second)
+			w.expectWaits("withdrawn", gang.ReasonWithdrawn, "until")
+			if restart {
+				w.restart()
+				w.wait(time.Second)
+			}
+			w.remove("withdrawn")
+			w.job("withdrawn", batch.JobSpec{}, task("t", 2, 2, 4))
+			w.wait(5 * time.Second)
+			w.expectRunning("withdrawn=2") // without the backoff
+
+			for _, name := range []string{"first", "second"} {
+				w.job(name, batch.JobSpec{}, task("t", 1, 1, 8))
+				w.wait(2 * time.Minute)
+			}
+			w.remove("first")
+			w.job("first", batch.JobSpec{}, task("t", 1, 1, 8))
+			w.wait(5 * time.Second)
+			w.succeed("withdrawn")
+			w.wait(5 * time.Second)
+			w.expectRunning("first=0 second=1") // without the place and the hold
+		})
 	}
 }
 

@@ -33,14 +33,15 @@ func annotationsOf(d *gang.Decision) map[string]string {
 	return annotations
 }
 
-// isStored reports whether g tells the next leader enough about d. A share that has only shrunk can wait for the next write.
+// isStored reports whether g tells the next leader enough about d. A share that has only shrunk can wait for the next write, unless
+// pods are evicted: the next leader would give their room back to the victim.
 func isStored(g *scheduling.PodGroup, d *gang.Decision) bool {
 	if gang.IsAdmitted(g) != d.Admitted || g.Annotations[gang.PreemptedByKey] != d.PreemptedBy ||
 		g.Annotations[gang.AttemptsKey] != d.Attempts {
 		return false
 	}
 	stored, ok := gang.Granted(g)
-	return !d.Admitted || ok && stored.Pods >= d.Share.Pods
+	return !d.Admitted || ok && (stored.Pods == d.Share.Pods || stored.Pods > d.Share.Pods && len(d.Evict) == 0)
 }
 
 // withDecision returns a shallow copy of g with the annotations and the admission of d.

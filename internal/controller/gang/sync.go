@@ -87,7 +87,10 @@ func (c *Controller) sync(ctx context.Context, key string) error {
 	if gang.JobOf(g) == nil { // admission withdraws only plain pods that their controller replaces
 		withdraw = c.api.DeletePod
 	}
-	victims := among(d.Evict, podstate.IsActive)
+	victims := among(d.Evict, func(p *corev1.Pod) bool {
+		_, withdrawn := slices.BinarySearch(d.Withdraw, p.UID)
+		return podstate.IsActive(p) && (!withdrawn || p.Spec.NodeName != "")
+	})
 	if n := len(slices.DeleteFunc(slices.Clone(victims), func(p *corev1.Pod) bool { return state.deleted.Has(p.UID) })); n > 0 && d.PreemptedBy == "" {
 		c.reportPreemption(g, fmt.Sprintf("Lost %s beyond the minimum to %s", english.Plural(n, "pod", ""), d.EvictedBy))
 	}

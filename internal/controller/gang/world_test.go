@@ -63,6 +63,7 @@ type world struct {
 	late                  []func()      // requests of a previous leader that have not arrived
 	version, writes, uids int
 	events                []string
+	evicted               []string     // pods that admission has deleted, so that PodEvicted policies apply
 	fault                 func() fault // of the next write
 	slowTermination       bool         // terminating pods stay until reap is called
 }
@@ -333,6 +334,7 @@ func (w *world) MarkPod(_ context.Context, p *corev1.Pod) error {
 
 func (w *world) DeletePod(_ context.Context, p *corev1.Pod) error {
 	return w.writePod(p, func(stored *corev1.Pod) error {
+		w.evicted = append(w.evicted, stored.Name)
 		w.deletePod(stored)
 		return nil
 	})

@@ -529,7 +529,7 @@ func (c *cycle) commit() (changed []string) {
 			c.wake(c.now) // its guard ends
 		}
 		if d.Admitted {
-			d.Share = Share{Pods: int32(e.used[corev1.ResourcePods]) + countOf(e.granted), Amounts: Amounts(nil).plus(e.used).plus(e.charged)}
+			d.Share = e.share()
 		}
 		d.Create = d.Create.with(e.granted)
 		for _, r := range e.granted {
@@ -557,6 +557,22 @@ func (c *cycle) commit() (changed []string) {
 	return changed
 }
 
+// share returns what the next leader lets e have ahead of the waiting gangs. Preempted pods are left out, or e would replace them in the
+// room of their preemptor. While pods are being created they stay in, because the next leader counts only those that exist.
+func (e *entry) share() Share {
+	s := Share{Pods: int32(e.used[corev1.ResourcePods]) + countOf(e.granted), Amounts: Amounts(nil).plus(e.used).plus(e.charged)}
+	if e.evictedBy == "" || len(e.claims)+len(e.granted) > 0 {
+		return s
+	}
+	for _, p := range e.pods {
+		if p.evicted && p.counts() {
+			s.Pods--
+			s.Amounts.Add(p.usage.all, -1)
+		}
+	}
+	return s
+}
+
 // listPods lists the pods on which a decision is not yet visible in the cache.
 func (e *entry) listPods() {
 	d := &e.decided
@@ -565,6 +581,10 @@ func (e *entry) listPods() {
 		case !p.released && !p.evicted && !p.withdrawn, !p.counts():
 		case p.evicted:
 			d.Evict, d.EvictedBy, d.Evictor = append(d.Evict, uid), e.evictedBy, e.evictorKey
+			// A pod without a node has lost no work. As an eviction, it would end or restart a Job that only waited.
+			if e.Job != nil && p.Spec.NodeName == "" && e.isReplaceable(p) {
+				d.Withdraw = append(d.Withdraw, uid)
+			}
 		case p.withdrawn:
 			d.Withdraw, d.WithdrawsBound = append(d.Withdraw, uid), d.WithdrawsBound || p.Spec.NodeName != ""
 		case IsGated(p.Pod):

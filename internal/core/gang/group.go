@@ -35,13 +35,13 @@ type Group struct {
 // Decision is the result of admission for one PodGroup. It is not modified once Cycle has returned it.
 type Decision struct {
 	Verdict
-	// Share is the usage of the active pods and of those that may start.
+	// Share is the usage of the active pods that are not preempted, and of those that may start.
 	Share Share
 	// Create lists the missing pods that the Volcano Job may create. CreateGated lists those that it may create with Gate.
 	Create, CreateGated Grant
 	// Release lists the pods that are to lose Gate.
 	Release []types.UID
-	// Evict lists the preempted pods that are to be deleted.
+	// Evict lists the preempted pods. They are to be deleted, except those that Withdraw lists too and that still have no node.
 	Evict []types.UID
 	// Withdraw lists pods that their controller is to replace, without treating them as evicted. A pod that has been bound since the
 	// decision is spared, unless WithdrawsBound is true.

@@ -404,6 +404,7 @@ func (c *cycle) evict(v victim, preemptor *entry) {
 		c.enter(v.entry)
 	}
 	v.evictedBy, v.evictorKey = nameFor(v.namespace, preemptor.name), preemptor.key
+	v.inherited = max(0, v.inherited-int32(len(v.pods))) // or it would replace them ahead of the preemptor
 	for _, p := range v.pods {
 		p.evicted = true
 		c.inQueues.free(v.entry, p.usage.all)
@@ -431,7 +432,7 @@ func (c *cycle) evictGang(e *entry, preemptor string) {
 // reports whether such pods still exist, or others that are about to be bound there.
 func (c *cycle) withdrawCompetitors(e *entry, victims []victim) (contested bool) {
 	// Pods that are being created cannot be evicted as surplus yet. The cycle after their arrival may spare the rest of their gang.
-	contested = slices.ContainsFunc(victims, func(v victim) bool { return v.whole && len(v.claims) > 0 })
+	contested = slices.ContainsFunc(victims, func(v victim) bool { return len(v.claims) > 0 })
 	if !e.decided.Held {
 		return contested
 	}

@@ -153,6 +153,7 @@ func TestCoreIsPure(t *testing.T) {
 			ok := slices.Contains(allowed, imported) || strings.HasPrefix(imported, module) ||
 				strings.HasPrefix(imported, "k8s.io/api/") || strings.HasPrefix(imported, "k8s.io/apimachinery/") || imported == "k8s.io/utils/ptr" || imported == "k8s.io/utils/dump" ||
 				imported == "k8s.io/component-helpers/resource" || // the scheduler's sums of requests
+				imported == "k8s.io/utils/third_party/forked/golang/btree" || // an ordered set
 				imported == "github.com/dustin/go-humanize/english" // "1 pod" and "2 pods"
 			if !ok {
 				t.Errorf("%s imports %s: pure packages use data packages, API types and k8s.io/apimachinery only", f.path, imported)

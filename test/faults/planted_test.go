@@ -82,7 +82,7 @@ var plantedBugs = []plantedBug{
 	{
 		"recovered-slot-is-never-released", "group-order", "controller/gate",
 		"barrier[kind] = o.GetResourceVersion()",
-		`if BUG { g.mu.Lock(); g.groupLocked(groupKey{namespace, start.Of(o).Group}).grants[o.GetUID()] = grant{kind, reconcile.KeyOf(o), "999999"}; g.mu.Unlock() }
+		`if BUG { g.with(name, func(n *namespace) { n.group(start.Of(o).Group).Hold(o.GetUID()) }) }
 		barrier[kind] = o.GetResourceVersion()`,
 		"WaitingForGroup",
 	},

@@ -3,8 +3,10 @@
 package gate
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 
@@ -12,7 +14,6 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/utils/clock"
@@ -28,17 +29,13 @@ import (
 type Gate struct {
 	listPods func(ctx context.Context, namespace string, options metav1.ListOptions) (*corev1.PodList, error)
 	clock    clock.PassiveClock
-	kinds    map[string]*Kind // complete before the first sync; until then guarded by mu
 
-	mu     sync.Mutex
-	groups map[groupKey]*group
-	// syncing has the admitted members of groups that are being synced.
-	syncing map[types.UID]syncingJob
-	// barriers has, for each namespace whose holders were read from the API server, the resource version that each kind's cache
-	// must reach before it can be trusted to show them all.
-	barriers map[string]map[string]string
-	// results has the finished upstreams of each waiting Job, in case they are deleted before it has stored them.
-	results map[types.UID]map[pipeline.Ref]*start.Job
+	// kinds is complete before the first sync. Until then, event handlers read it under attaching.
+	attaching sync.RWMutex
+	kinds     map[string]*Kind
+
+	mu         sync.Mutex // never held while waiting for the lock of a namespace
+	namespaces map[string]*namespace
 }
 
 // Kind connects one controller to a Gate. Keys are "namespace/name".
@@ -104,15 +101,14 @@ func New(client kubernetes.Interface, c clock.PassiveClock) *Gate {
 		listPods: func(ctx context.Context, namespace string, options metav1.ListOptions) (*corev1.PodList, error) {
 			return client.CoreV1().Pods(namespace).List(ctx, options)
 		},
-		clock: c, kinds: map[string]*Kind{}, groups: map[groupKey]*group{}, syncing: map[types.UID]syncingJob{},
-		barriers: map[string]map[string]string{}, results: map[types.UID]map[pipeline.Ref]*start.Job{},
+		clock: c, kinds: map[string]*Kind{}, namespaces: map[string]*namespace{},
 	}
 }
 
 // Attach adds run.KindJob or run.KindVolcanoJob. It must be called before the first sync.
 func (g *Gate) Attach(kind string, k Kind) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
+	g.attaching.Lock()
+	defer g.attaching.Unlock()
 	g.kinds[kind] = &k
 }
 
@@ -137,9 +133,7 @@ func (g *Gate) Check(ctx context.Context, o metav1.Object, hasPods bool) (_ *sta
 		}
 		j.State, j.Holds = j.State.Released(), false
 	}
-	g.mu.Lock()
-	d, ready := start.Await(j, g.viewLocked(o.GetNamespace(), j), g.clock.Now())
-	g.mu.Unlock()
+	d, ready := g.await(o.GetNamespace(), j)
 	if stale, err := g.confirm(ctx, o.GetNamespace(), j, d.NewlyMet); stale || err != nil {
 		return nil, stale, err
 	}
@@ -149,9 +143,19 @@ func (g *Gate) Check(ctx context.Context, o metav1.Object, hasPods bool) (_ *sta
 	case ready:
 		return g.takeSlot(ctx, o, j, d)
 	case j.Group != "":
-		g.wakeGroup(groupKey{o.GetNamespace(), j.Group}) // the others may have left a slot to it
+		g.post(o.GetNamespace(), func(n *namespace) { // the others may have left a slot to it
+			n.refresh(j.Ref)
+			n.wake(j.Group)
+		})
 	}
 	return &d, false, nil
+}
+
+// await is start.Await on the caches.
+func (g *Gate) await(name string, j *start.Job) (_ start.Decision, ready bool) {
+	v := view{g: g, namespace: name}
+	g.with(name, func(n *namespace) { v.results = maps.Clone(n.results[j.UID]) })
+	return start.Await(j, v, g.clock.Now())
 }
 
 // confirm checks that no upstream of another kind was replaced by a Job of the same name. That kind's watch may be behind j's own.
@@ -177,29 +181,51 @@ func (g *Gate) JobChanged(before, after metav1.Object) {
 	if last == nil {
 		last = before
 	}
-	namespace, was, is := last.GetNamespace(), start.Of(before), start.Of(after)
+	g.attaching.RLock()
+	defer g.attaching.RUnlock()
+	if start.Applies(before) || start.Applies(after) || g.mayConcern(last) {
+		was, is := start.Of(before), start.Of(after)
+		g.post(last.GetNamespace(), func(n *namespace) { n.jobChanged(was, is) })
+	}
+}
+
+// mayConcern reports whether a Job without start conditions may matter to the Gate. It spares all others the cost of a summary.
+func (g *Gate) mayConcern(o metav1.Object) bool {
+	if g.knows(o.GetNamespace()) || o.GetAnnotations()[run.RetryOfAnnotation] != "" {
+		return true
+	}
+	key := o.GetNamespace() + "/" + pipeline.Ref{Kind: run.KindOf(o), Name: o.GetName()}.String()
+	for _, k := range g.kinds {
+		if len(k.indexed(byUpstream, key)) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+func (n *namespace) jobChanged(was, is *start.Job) {
+	j := cmp.Or(is, was)
+	n.refresh(j.Ref)
 	if was != nil && is != nil && sameForOthers(was, is) {
 		return
 	}
-	j := start.Of(last)
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for _, dependent := range g.dependents(namespace, j) {
+	for _, dependent := range n.g.dependents(n.name, j) {
 		if j.Result != start.Unfinished {
-			if g.results[dependent.UID] == nil {
-				g.results[dependent.UID] = map[pipeline.Ref]*start.Job{}
+			if n.results[dependent.UID] == nil {
+				n.results[dependent.UID] = map[pipeline.Ref]*start.Job{}
 			}
-			g.results[dependent.UID][j.Ref] = j
+			n.results[dependent.UID][j.Ref] = j
 		} else {
-			delete(g.results[dependent.UID], j.Ref) // a new Job of that name
+			delete(n.results[dependent.UID], j.Ref) // a new Job of that name
 		}
-		g.enqueue(namespace, dependent)
+		n.recheck(dependent) // before the group is woken, because j may also have held the slot
+		n.g.enqueue(n.name, dependent)
 	}
 	if is == nil || !is.IsLive() || len(is.Unmet()) == 0 {
-		delete(g.results, j.UID)
+		delete(n.results, j.UID)
 	}
 	if was != nil && was.Group != "" && was.IsLive() {
-		g.wakeGroupLocked(groupKey{namespace, was.Group})
+		n.wake(was.Group)
 	}
 }
 
@@ -225,10 +251,8 @@ func AndByDependents[T reconcile.Object](recorded func(context.Context, T) (bool
 }
 
 func (g *Gate) isRecorded(o metav1.Object) bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
 	return !slices.ContainsFunc(g.dependents(o.GetNamespace(), start.Of(o)), func(j *start.Job) bool {
-		d, _ := start.Await(j, g.viewLocked(o.GetNamespace(), j), g.clock.Now())
+		d, _ := g.await(o.GetNamespace(), j)
 		return d.Failed || len(d.NewlyMet) > 0
 	})
 }
@@ -247,15 +271,11 @@ func (g *Gate) dependents(namespace string, up *start.Job) (waiting []*start.Job
 	return slices.DeleteFunc(waiting, func(j *start.Job) bool { return j.Foreign })
 }
 
-// view is the start.Namespace of one waiting Job. It must be used under the Gate's lock.
+// view is the start.Namespace of one waiting Job.
 type view struct {
 	g         *Gate
 	namespace string
 	results   map[pipeline.Ref]*start.Job
-}
-
-func (g *Gate) viewLocked(namespace string, j *start.Job) view {
-	return view{g, namespace, g.results[j.UID]}
 }
 
 func (v view) Sees(kind string) bool { return v.g.kinds[kind] != nil && v.g.kinds[kind].Synced() }

@@ -4,71 +4,177 @@ package start
 
 import (
 	"cmp"
-	"fmt"
+	"maps"
 	"slices"
-	"strings"
+	"time"
 
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
-
-	"github.com/drover-dev/drover/internal/core/pipeline"
-	"github.com/drover-dev/drover/internal/core/run"
+	"k8s.io/utils/third_party/forked/golang/btree"
 )
 
-// Line is the state of one concurrency group.
-type Line struct {
-	// Limit is the smallest limit among the unfinished members.
-	Limit int
-	// Holders are the UIDs of the Jobs that occupy a slot. The caller adds those whose admission is not stored yet, and those that
-	// have only pods left.
-	Holders sets.Set[types.UID]
+// treeDegree is that of the B-trees of a Line.
+const treeDegree = 16
 
-	waiting []*Job // in no order
+// Line is the state of one concurrency group. It is updated member by member, and no method visits a waiting member that it has passed
+// over before, so a decision costs about the same in a group of any size. It is not safe for concurrent use.
+type Line struct {
+	await   AwaitFunc
+	limits  map[int]int       // how many members have each limit
+	holders map[types.UID]int // how many reasons each Job has to occupy a slot
+
+	// A member that wants a slot is either in waiting, or in parked because it was not ready.
+	waiting *btree.BTree[*Job] // by turn
+	parked  map[types.UID]parkedJob
+	timers  *btree.BTree[parkedJob] // those of parked that have a time, earliest first
+}
+
+// AwaitFunc is Await in the namespace of a group.
+type AwaitFunc func(j *Job, now time.Time) (d Decision, ready bool)
+
+type parkedJob struct {
+	job   *Job
+	until time.Time // zero: until Recheck
 }
 
 // NewLine returns the line of a group with these members.
-func NewLine(members []*Job) *Line {
-	l := &Line{Holders: sets.New[types.UID]()}
+func NewLine(members []*Job, await AwaitFunc) *Line {
+	l := &Line{
+		await: await, limits: map[int]int{}, holders: map[types.UID]int{}, parked: map[types.UID]parkedJob{},
+		waiting: btree.New(treeDegree, func(a, b *Job) bool { return compareByTurn(a, b) < 0 }),
+		timers: btree.New(treeDegree, func(a, b parkedJob) bool {
+			return cmp.Or(a.until.Compare(b.until), compareByAge(a.job, b.job)) < 0
+		}),
+	}
 	for _, j := range members {
-		if !j.IsLive() {
-			continue
-		}
-		if j.Limit > 0 && (l.Limit == 0 || j.Limit < l.Limit) {
-			l.Limit = j.Limit
-		}
-		if j.Holds {
-			l.Holders.Insert(j.UID)
-		} else if !j.Foreign && !j.Suspended && j.Problem == "" {
-			l.waiting = append(l.waiting, j)
-		}
+		l.Add(j)
 	}
 	return l
 }
 
+// Add adds a member. An earlier version of it must be removed first.
+func (l *Line) Add(j *Job) {
+	if !j.IsLive() {
+		return
+	}
+	if j.Limit > 0 {
+		l.limits[j.Limit]++
+	}
+	if j.Holds {
+		l.Hold(j.UID)
+	} else if !j.Foreign && !j.Suspended && j.Problem == "" {
+		l.waiting.ReplaceOrInsert(j)
+	}
+}
+
+// Remove undoes Add.
+func (l *Line) Remove(j *Job) {
+	if !j.IsLive() {
+		return
+	}
+	decrement(l.limits, j.Limit)
+	if j.Holds {
+		l.Release(j.UID)
+	}
+	l.Recheck(j.UID)
+	l.waiting.Delete(j)
+}
+
+// Hold occupies a slot for a Job whose stored state does not show that. A Job occupies one slot, however often it is held.
+func (l *Line) Hold(uid types.UID) { l.holders[uid]++ }
+
+// Release undoes one Hold.
+func (l *Line) Release(uid types.UID) { decrement(l.holders, uid) }
+
+func decrement[K comparable](counts map[K]int, key K) {
+	if counts[key]--; counts[key] <= 0 {
+		delete(counts, key)
+	}
+}
+
+// Recheck must be called when an upstream of a member has changed. It reports whether that member had been passed over.
+func (l *Line) Recheck(uid types.UID) bool {
+	p, ok := l.parked[uid]
+	if ok {
+		delete(l.parked, uid)
+		l.timers.Delete(p)
+		l.waiting.ReplaceOrInsert(p.job)
+	}
+	return ok
+}
+
+// Limit returns the smallest limit among the members, or 0 if none has one.
+func (l *Line) Limit() int {
+	if len(l.limits) == 0 {
+		return 0
+	}
+	return slices.Min(slices.Collect(maps.Keys(l.limits)))
+}
+
+// Holders returns the UIDs of the Jobs that occupy a slot.
+func (l *Line) Holders() sets.Set[types.UID] { return sets.KeySet(l.holders) }
+
+// IsEmpty reports whether no Job occupies or wants a slot, or sets a limit.
+func (l *Line) IsEmpty() bool { return len(l.holders)+len(l.limits)+l.waiting.Len()+len(l.parked) == 0 }
+
 // Next returns the members that get the free slots: those that have quota in Kueue, and then the oldest. A member that is not ready is
 // passed over, so that groups cannot deadlock with dependencies.
-func (l *Line) Next(ready func(*Job) bool) []*Job { return l.first(l.Limit-len(l.Holders), ready) }
+func (l *Line) Next(now time.Time) []*Job { return l.first(l.Limit()-len(l.holders), now) }
 
-func (l *Line) first(n int, ready func(*Job) bool) (first []*Job) {
-	if n <= 0 {
-		return nil
+// NextWith returns Next and Limit for the case that j asks for a slot. added is the version of j in the line, or nil; j may be newer.
+// A slot that j occupies counts as free, or a Job whose admission could not be stored would wait for itself.
+func (l *Line) NextWith(j, added *Job, now time.Time) (next []*Job, limit int) {
+	if added != nil {
+		l.Remove(added)
+		defer l.Add(added)
 	}
-	slices.SortFunc(l.waiting, compareByTurn)
-	for _, j := range l.waiting {
-		if l.Holders.Has(j.UID) || !ready(j) {
-			continue
-		}
-		if first = append(first, j); len(first) == n {
-			break
-		}
+	if held := l.holders[j.UID]; held > 0 {
+		delete(l.holders, j.UID)
+		defer func() { l.holders[j.UID] = held }()
 	}
-	return first
+	l.Add(j)
+	defer l.Remove(j)
+	return l.Next(now), l.Limit()
 }
 
 // IsWantedWithQuota reports whether a ready member waits for a slot while it holds quota. A holder that is Queued must then give up its
 // slot, or each would wait for the other. That happens if Kueue ignores admission gates, or if only some members have one.
-func (l *Line) IsWantedWithQuota(ready func(*Job) bool) bool {
-	return slices.ContainsFunc(l.waiting, func(j *Job) bool { return j.HasQuota && !l.Holders.Has(j.UID) && ready(j) })
+func (l *Line) IsWantedWithQuota(now time.Time) bool {
+	first := l.first(1, now)
+	return len(first) > 0 && first[0].HasQuota
+}
+
+// first returns the first n ready members, and parks those that it passes over. They return by time, and not when their own sync finds
+// them ready: Jobs with one not-before time would then start in the order of their syncs.
+func (l *Line) first(n int, now time.Time) (first []*Job) {
+	if n <= 0 {
+		return nil
+	}
+	for p, ok := l.timers.Min(); ok && !p.until.After(now); p, ok = l.timers.Min() {
+		l.Recheck(p.job.UID)
+	}
+	var passed []parkedJob
+	l.waiting.Ascend(func(j *Job) bool {
+		if l.holders[j.UID] > 0 {
+			return true
+		}
+		switch d, ready := l.await(j, now); {
+		case ready:
+			first = append(first, j)
+		case d.After > 0:
+			passed = append(passed, parkedJob{j, now.Add(d.After)})
+		default:
+			passed = append(passed, parkedJob{job: j})
+		}
+		return len(first) < n
+	})
+	for _, p := range passed {
+		l.waiting.Delete(p.job)
+		if l.parked[p.job.UID] = p; !p.until.IsZero() {
+			l.timers.ReplaceOrInsert(p)
+		}
+	}
+	return first
 }
 
 func compareByTurn(a, b *Job) int {
@@ -83,91 +189,4 @@ func compareByTurn(a, b *Job) int {
 
 func compareByAge(a, b *Job) int {
 	return cmp.Or(a.Created.Compare(b.Created), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Kind, b.Kind))
-}
-
-// Causes explains why j waits, from its own wait down to the first cause. namespace holds the Jobs and Volcano Jobs of its namespace.
-// It returns nil for a Job that does not wait.
-func Causes(j *Job, namespace []*Job) (causes []string) {
-	ns, seen := jobList(namespace), sets.New[types.UID]()
-	for queue := []*Job{j}; len(queue) > 0; queue = queue[1:] {
-		at := queue[0]
-		if seen.Has(at.UID) {
-			continue
-		}
-		seen.Insert(at.UID)
-		switch {
-		case at.WaitReason == run.ReasonWaitingForGroup:
-			causes = append(causes, describeLine(at, ns))
-		case at.WaitReason == run.ReasonWaitingForDependency, at.WaitReason == run.ReasonWaitingForTime:
-			causes = append(causes, fmt.Sprintf("%s is %s", at.Ref, at.WaitMessage))
-			for _, dep := range at.Unmet() {
-				if up := Resolve(dep.Ref, ns); up != nil && up.Result == Unfinished {
-					queue = append(queue, up)
-				}
-			}
-		case at.WaitReason != "":
-			causes = append(causes, fmt.Sprintf("%s cannot start: %s", at.Ref, at.WaitMessage))
-		case at == j:
-		case at.Queued:
-			causes = append(causes, fmt.Sprintf("%s is queued in Kueue", at.Ref))
-		case at.Suspended:
-			causes = append(causes, fmt.Sprintf("%s is suspended", at.Ref))
-		default:
-			causes = append(causes, fmt.Sprintf("%s has not finished", at.Ref))
-		}
-	}
-	return causes
-}
-
-// maxNamedHolders limits the holders that Causes lists.
-const maxNamedHolders = 5
-
-func describeLine(j *Job, ns jobList) string {
-	members := slices.DeleteFunc(slices.Clone(ns), func(other *Job) bool { return other.Group != j.Group })
-	slices.SortFunc(members, compareByAge)
-	l := NewLine(members)
-	var holders []string
-	for _, m := range members {
-		if m.Holds && m.Queued { // it may never be admitted, which its own explanation says
-			holders = append(holders, m.String()+" (not admitted by Kueue; explain it to see why)")
-		} else if m.Holds {
-			holders = append(holders, m.String())
-		}
-	}
-	if more := len(holders) - maxNamedHolders; more > 1 {
-		holders = append(holders[:maxNamedHolders], fmt.Sprintf("%d more", more))
-	}
-	text := fmt.Sprintf("%s is waiting for a slot in group %s (limit %d)", j.Ref, j.Group, l.Limit)
-	if holders != nil {
-		text += ", held by " + strings.Join(holders, ", ")
-	}
-	if len(l.Holders) < l.Limit {
-		text += fmt.Sprintf("; pods of a stopped or deleted Job keep its slot until they exit (label %s=%s)", GroupLabel, j.Group)
-	}
-	line := l.first(len(members), func(m *Job) bool {
-		_, ready := Await(m, ns, m.NotBefore) // without a clock, the stored reason shows whether that time has come
-		return ready && m.WaitReason != run.ReasonWaitingForTime
-	})
-	if place := slices.IndexFunc(line, func(m *Job) bool { return m.UID == j.UID }); place >= 0 {
-		text += fmt.Sprintf("; it is number %d in line", place+1)
-	}
-	return text
-}
-
-// NamespaceOf returns the Namespace that has exactly these Jobs.
-func NamespaceOf(jobs []*Job) Namespace { return jobList(jobs) }
-
-type jobList []*Job
-
-func (jobList) Sees(string) bool { return true }
-
-func (l jobList) Job(ref pipeline.Ref) *Job {
-	if i := slices.IndexFunc(l, func(j *Job) bool { return j.Ref == ref }); i >= 0 {
-		return l[i]
-	}
-	return nil
-}
-
-func (l jobList) Retries(ref pipeline.Ref) []*Job {
-	return slices.DeleteFunc(slices.Clone(l), func(j *Job) bool { return j.Kind != ref.Kind || j.RetryOf != ref.Name })
 }

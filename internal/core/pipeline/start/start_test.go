@@ -144,7 +144,7 @@ func TestLineAdmitsByAgeUpToTheSmallestLimit(t *testing.T) {
 		job("c", 3, "group=g", "group-limit=9"), job("e", 2, "group=g", "group-limit=9"),
 	}
 	var got []string
-	for _, j := range NewLine(ns).Next(func(j *Job) bool { _, ready := Await(j, ns, t0); return ready }) {
+	for _, j := range NewLine(ns, func(j *Job, now time.Time) (Decision, bool) { return Await(j, ns, now) }).Next(t0) {
 		got = append(got, j.Name)
 	}
 	if diff := cmp.Diff([]string{"e", "c"}, got); diff != "" {

@@ -168,9 +168,20 @@ func (c *Controller) groupUpdated(before, after *scheduling.PodGroup) {
 }
 
 func (c *Controller) commandAdded(cmd *bus.Command) {
-	if key := informers.CommandTarget(cmd); key != "" {
-		c.queue.Add(key)
+	key := informers.CommandTarget(cmd)
+	if key == "" {
+		return
 	}
+	_, pending, _ := c.commands.Get(cmd) // the handler is also called for its deletion
+	j, _ := c.cachedJob(key)
+	if j == nil || !pending {
+		c.queue.Add(key)
+		return
+	}
+	if state := c.states.Get(j.UID); state != nil {
+		state.commanded.Store(true)
+	}
+	c.queue.AddWithPriority(key, reconcile.Urgent, 0) // it may stop pods, so it must not wait for the statuses of other Jobs
 }
 
 // queueChanged enqueues the Jobs that may be waiting for a queue.

@@ -18,14 +18,15 @@ import (
 	"github.com/drover-dev/drover/internal/kubeclient/newfields"
 )
 
-// create creates pods in slow-start batches, and stops after the first batch with an error.
+// create creates pods in slow-start batches, and stops after the first batch with an error. A Command or the Job's deletion ends it.
 func (s *jobSync) create(ctx context.Context, o vcjob.Observed, creations []vcjob.Creation) error {
 	builder, err := vcjob.NewBuilder(s.job, o.Forward)
 	if err != nil {
 		return errors.Join(errBlocked, err)
 	}
 	var rejection error
-	limiter.SlowStartBatch(ctx, len(creations), func(i int) bool {
+	isStopped := func() bool { return s.state.commanded.Load() || s.isCachedDeleted() }
+	limiter.SlowStartBatch(limiter.Until(ctx, isStopped), len(creations), func(i int) bool {
 		if i > 0 && s.c.deleted.IsRequested(s.job.UID) { // a long series of creates must not outlast the Job; the next step checks it
 			return false
 		}
@@ -43,7 +44,14 @@ func (s *jobSync) create(ctx context.Context, o vcjob.Observed, creations []vcjo
 		}
 		return false
 	})
+	s.state.mayBeDeleted = s.state.mayBeDeleted || s.isCachedDeleted() // so that the next step reads the Job
 	return rejection
+}
+
+// isCachedDeleted reports whether the cache shows a deletion that s.job does not.
+func (s *jobSync) isCachedDeleted() bool {
+	cached, err := s.c.cachedJob(s.key)
+	return err == nil && (cached == nil || cached.UID != s.job.UID || cached.DeletionTimestamp != nil && s.job.DeletionTimestamp == nil)
 }
 
 func (s *jobSync) createOne(ctx context.Context, b *vcjob.Builder, c vcjob.Creation) error {

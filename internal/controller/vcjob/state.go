@@ -4,6 +4,7 @@ package vcjob
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -30,6 +31,8 @@ type jobState struct {
 	native    reconcile.Overlay[*schedulingv1beta1.PodGroup]
 	podWrites reconcile.Overlay[*corev1.Pod] // created pods, and the marks Created, Deleted and outOfSync
 	commands  reconcile.Overlay[*bus.Command]
+
+	commanded atomic.Bool // a Command has arrived since the sync last read the caches
 
 	mu           sync.Mutex
 	cleanedUp    string    // resource version at which the Job was finished and cleaned up, or ""

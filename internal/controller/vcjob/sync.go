@@ -125,6 +125,7 @@ func (s *jobSync) run(ctx context.Context) error {
 	}
 	defer func() { s.c.cfg.Gate.Done(s.job) }()
 	for range maxStepsPerSync {
+		s.state.commanded.Store(false)
 		o, err := s.observe()
 		if err != nil {
 			return err

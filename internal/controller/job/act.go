@@ -113,7 +113,7 @@ func (s *jobSync) create(ctx context.Context, creations []job.Creation) {
 	}
 	s.action = "pods_created"
 	var rejection error
-	limiter.SlowStartBatch(ctx, len(creations), func(i int) bool {
+	limiter.SlowStartBatch(s.interruptible(ctx), len(creations), func(i int) bool {
 		if i > 0 && s.c.deleted.IsRequested(s.job.UID) { // a long series of creates must not outlast the Job
 			s.mu.Lock()
 			defer s.mu.Unlock()

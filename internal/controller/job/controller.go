@@ -97,6 +97,7 @@ type Controller struct {
 	states  reconcile.States[types.UID, jobState] // of unfinished Jobs
 	deleted *informers.DeletedJobs
 	freed   reconcile.Overlay[*corev1.Pod] // of finished Jobs, with the mark untracked
+	counts  eventCounts
 }
 
 // New returns a controller that reads from caches and writes through client. The caller must start caches.
@@ -161,7 +162,7 @@ func newController(cfg Config, api jobAPI, events reconcile.EventSink, c clock.W
 
 // Run reconciles Jobs until ctx is canceled, and waits for its workers.
 func (c *Controller) Run(ctx context.Context) error {
-	return c.runner.Run(ctx, reconcile.Spec{Synced: c.synced, Loops: c.loops(), Background: c.background})
+	return c.runner.Run(ctx, reconcile.Spec{Synced: c.synced, OnStart: c.counts.publish, Loops: c.loops(), Background: c.background})
 }
 
 func (c *Controller) loops() []reconcile.Loop {

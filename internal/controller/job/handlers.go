@@ -8,6 +8,7 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
 
 	"github.com/drover-dev/drover/internal/controller/informers"
 	"github.com/drover-dev/drover/internal/controller/reconcile"
@@ -23,7 +24,7 @@ func (c *Controller) jobAdded(j *batchv1.Job) {
 	defer c.cfg.Gate.JobChanged(nil, j)
 	if c.managedElsewhere(j) {
 		if j.Spec.ManagedBy != nil {
-			jobsByExternalController.WithLabelValues(*j.Spec.ManagedBy).Inc()
+			c.counts.inc(jobsByExternalController, *j.Spec.ManagedBy)
 		}
 	} else if job.Finished(j) == nil {
 		c.queue.AddWithPriority(reconcile.KeyOf(j), initialPriority(j), 0)
@@ -58,6 +59,8 @@ func (c *Controller) jobUpdated(before, after *batchv1.Job) {
 		if job.Finished(before) == nil {
 			c.freeFinished(after)
 		}
+	case mayStopPods(before, after):
+		c.queue.AddWithPriority(reconcile.KeyOf(after), reconcile.Urgent, 0) // also hurries a running sync, which then ends early
 	case before.Generation == after.Generation && c.isOwnWrite(after):
 		// The event for our own status write.
 	default:
@@ -123,7 +126,7 @@ func (c *Controller) managedElsewhere(j *batchv1.Job) bool {
 }
 
 func (c *Controller) podAdded(p *corev1.Pod) {
-	countTracked(nil, p)
+	c.countTracked(nil, p)
 	ref := metav1.GetControllerOfNoCopy(p)
 	if ref == nil {
 		c.ownerlessChanged(p)
@@ -147,7 +150,7 @@ func (c *Controller) podUpdated(before, after *corev1.Pod) {
 	if reconcile.SameVersion(before, after) {
 		return
 	}
-	countTracked(before, after)
+	c.countTracked(before, after)
 	if !podstate.IsFinished(before) && podstate.IsFinished(after) {
 		c.cfg.Gate.PodExited(after)
 	}
@@ -180,7 +183,7 @@ func (c *Controller) podUpdated(before, after *corev1.Pod) {
 }
 
 func (c *Controller) podDeleted(p *corev1.Pod) {
-	countTracked(p, nil)
+	c.countTracked(p, nil)
 	c.cfg.Gate.PodExited(p)
 	c.freed.Unmark(p.UID, untracked)
 	ref := metav1.GetControllerOfNoCopy(p)
@@ -230,6 +233,7 @@ const (
 	never wakeup = iota
 	lazily
 	promptly
+	becameReady // promptly, or before other Jobs if the Job may now be ready
 )
 
 // relevance returns how soon a pod update requires a sync.
@@ -238,10 +242,11 @@ func relevance(before, after *corev1.Pod) wakeup {
 	case before.Status.Phase != after.Status.Phase && podstate.IsFinished(after),
 		(before.DeletionTimestamp == nil) != (after.DeletionTimestamp == nil),
 		!maps.Equal(before.Labels, after.Labels),
-		!podstate.IsReady(before) && podstate.IsReady(after), // it may be the last one
 		!job.IsTracked(before) && job.IsTracked(after),
 		podstate.Restarts(before) != podstate.Restarts(after):
 		return promptly
+	case !podstate.IsReady(before) && podstate.IsReady(after): // it may be the last one
+		return becameReady
 	case podstate.IsReady(before) != podstate.IsReady(after),
 		before.Status.Phase != after.Status.Phase, // makes room under MaxPendingPods
 		job.IsTracked(before) && !job.IsTracked(after):
@@ -283,19 +288,36 @@ func (c *Controller) wake(p *corev1.Pod, when wakeup) {
 	case never:
 	case promptly:
 		c.queue.Add(reconcile.KeyOf(j))
+	case becameReady:
+		c.queue.AddWithPriority(reconcile.KeyOf(j), readyPriority(j), 0)
 	case lazily:
 		c.queue.AddWithPriority(reconcile.KeyOf(j), reconcile.Low, c.cfg.PodCountUpdateDelay)
 	}
 }
 
+// readyPriority lets a Job whose last pod has become ready pass the Jobs that have not started. In a burst of submissions, its
+// readiness would otherwise show only after the last of them.
+func readyPriority(j *batchv1.Job) reconcile.Priority {
+	if isReadinessAwaited(j) && j.Status.Active-ptr.Deref(j.Status.Ready, 0) <= 1 {
+		return reconcile.Urgent
+	}
+	return reconcile.Normal
+}
+
+// isReadinessAwaited reports whether the status that shows all pods of j as ready counts as part of its start. Its submitter may wait
+// for that, as JobSets and Kueue do. No client waits for a scheduled run, or for the pods that follow the first ones.
+func isReadinessAwaited(j *batchv1.Job) bool {
+	return j.Status.Succeeded+j.Status.Failed == 0 && run.ScheduledTime(j).IsZero()
+}
+
 // countTracked updates the metric of finished pods that have the tracking finalizer.
-func countTracked(before, after *corev1.Pod) {
+func (c *Controller) countTracked(before, after *corev1.Pod) {
 	was := before != nil && podstate.IsFinished(before) && job.IsTracked(before)
 	is := after != nil && podstate.IsFinished(after) && job.IsTracked(after)
 	switch {
 	case is && !was:
-		terminatedPodsTracked.WithLabelValues("add").Inc()
+		c.counts.inc(terminatedPodsTracked, "add")
 	case was && !is:
-		terminatedPodsTracked.WithLabelValues("delete").Inc()
+		c.counts.inc(terminatedPodsTracked, "delete")
 	}
 }

@@ -68,3 +68,38 @@ var registerMetrics = sync.OnceFunc(func() {
 		jobsByExternalController, jobFinishedIndexes, jobPodsCreation, staleSyncSkips, ttlDeletionDuration,
 	)
 })
+
+// eventCounts increments the counters that event handlers feed. It holds the counts back until the controller starts: one that was
+// built on a standby's caches is discarded if those cannot be confirmed, and its successor receives the same objects again.
+type eventCounts struct {
+	mu        sync.Mutex
+	published bool
+	held      map[series]int
+}
+
+type series struct {
+	counter *metrics.CounterVec
+	label   string
+}
+
+func (c *eventCounts) inc(counter *metrics.CounterVec, label string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.published {
+		counter.WithLabelValues(label).Inc()
+		return
+	}
+	if c.held == nil {
+		c.held = map[series]int{}
+	}
+	c.held[series{counter, label}]++
+}
+
+func (c *eventCounts) publish() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for s, n := range c.held {
+		s.counter.WithLabelValues(s.label).Add(float64(n))
+	}
+	c.published, c.held = true, nil
+}

@@ -115,6 +115,9 @@ type jobSync struct {
 	wakeIn   time.Duration
 	lazy     bool
 
+	deadline    time.Time // zero unless it was still ahead at the decision
+	interrupted bool      // a batch has ended early, and the Job is enqueued
+
 	mu   sync.Mutex // guards state, errs and wakeIn during concurrent requests
 	errs []error
 }
@@ -146,6 +149,7 @@ func (s *jobSync) run(ctx context.Context) error {
 	o := s.observed()
 	plan := job.Decide(o)
 	if left, _ := job.DeadlineIn(o); left > 0 {
+		s.deadline = o.Now.Add(left)
 		s.c.queue.AddWithPriority(s.key, reconcile.Urgent, left) // before the requests, which may be slow or fail
 	}
 	if plan.PendingLimited {
@@ -166,7 +170,9 @@ func (s *jobSync) run(ctx context.Context) error {
 		}
 	}
 	s.delete(ctx, plan.Delete)
-	s.create(ctx, plan.Create)
+	if s.create(ctx, plan.Create); s.interrupted {
+		return errors.Join(s.errs...)
+	}
 	if _, err := s.account(ctx); err != nil {
 		s.fail(err)
 		return errors.Join(s.errs...)
@@ -312,14 +318,16 @@ func (s *jobSync) claimed(p *corev1.Pod, pod job.PodKey, err error) error {
 }
 
 // account writes the status when the cadence allows it, and removes the finalizers of the pods that it lists. It
-// returns false if the write conflicted.
+// returns false if the write conflicted or the removals were interrupted.
 func (s *jobSync) account(ctx context.Context) (upToDate bool, err error) {
 	cadence := job.Cadence{Batch: s.c.cfg.BatchPeriod, Gauge: s.c.cfg.PodCountUpdateDelay}
 	for round := range maxRounds {
 		a := job.Account(s.observed())
 		if a.Status == nil {
 			s.state.dirtySince = time.Time{}
-			s.untrack(ctx, a.Untrack, false)
+			if s.untrack(ctx, a.Untrack, false); s.interrupted {
+				return false, nil
+			}
 			if len(a.Untrack) > 0 && len(s.errs) == 0 {
 				continue // count them now: a pod without the finalizer produces no watch event
 			}
@@ -334,7 +342,7 @@ func (s *jobSync) account(ctx context.Context) (upToDate bool, err error) {
 			s.wake(wait, true)
 			return true, nil
 		}
-		writeCtx := s.statusContext(ctx)
+		writeCtx := s.statusContext(ctx, a)
 		end := func() {}
 		if round == 0 {
 			var ok bool
@@ -350,7 +358,9 @@ func (s *jobSync) account(ctx context.Context) (upToDate bool, err error) {
 			s.finish(ctx, a.Untrack)
 			return true, nil
 		}
-		s.untrack(ctx, a.Untrack, false)
+		if s.untrack(ctx, a.Untrack, false); s.interrupted {
+			return false, nil
+		}
 		if len(s.errs) > 0 {
 			return true, nil // the sync fails and is retried
 		}
@@ -360,9 +370,13 @@ func (s *jobSync) account(ctx context.Context) (upToDate bool, err error) {
 }
 
 // statusContext hurries the first status of a Job that no CronJob has created: the client that has submitted it waits to see it start.
-func (s *jobSync) statusContext(ctx context.Context) context.Context {
-	if s.job.Status.StartTime == nil && run.ScheduledTime(s.job).IsZero() {
+// The status that shows it as ready takes turns with the starts.
+func (s *jobSync) statusContext(ctx context.Context, a job.Accounting) context.Context {
+	switch {
+	case s.job.Status.StartTime == nil && run.ScheduledTime(s.job).IsZero():
 		return limiter.Ahead(limiter.WithClass(ctx, limiter.Start))
+	case a.BecameReady && isReadinessAwaited(s.job):
+		return limiter.WithClass(ctx, limiter.Start)
 	}
 	return ctx
 }
@@ -448,37 +462,34 @@ func (s *jobSync) handleStatusError(ctx context.Context, err error) error {
 
 // untrack removes tracking finalizers. Failures are retried by the next sync or, for a finished Job, the orphan queue.
 func (s *jobSync) untrack(ctx context.Context, pods []job.Untracking, final bool) {
-	class := limiter.Status
 	if final {
-		class = limiter.Cleanup
-	}
-	limiter.Each(ctx, class, len(pods), func(i int) {
-		err := s.untrackOne(ctx, pods[i].Pod)
-		if err == nil {
-			if final {
+		limiter.Each(ctx, limiter.Cleanup, len(pods), func(i int) {
+			if s.untrackOne(ctx, pods[i]) == nil {
 				s.c.noteFreed(s.job.Namespace, pods[i].Pod)
+			} else {
+				s.c.orphans.AddRateLimited(podOrphanKey(&metav1.ObjectMeta{Namespace: s.job.Namespace, Name: pods[i].Pod.Name}))
 			}
-			if action := pods[i].Ruling; action != "" {
-				podFailuresHandled.WithLabelValues(string(action)).Inc()
-			}
-			return
+		})
+		return
+	}
+	limiter.Each(s.interruptible(ctx), limiter.Status, len(pods), func(i int) {
+		if err := s.untrackOne(ctx, pods[i]); err != nil {
+			s.fail(fmt.Errorf("removing the tracking finalizer from pod %q: %w", pods[i].Pod.Name, err))
 		}
-		if final {
-			s.c.orphans.AddRateLimited(podOrphanKey(&metav1.ObjectMeta{Namespace: s.job.Namespace, Name: pods[i].Pod.Name}))
-			return
-		}
-		s.fail(fmt.Errorf("removing the tracking finalizer from pod %q: %w", pods[i].Pod.Name, err))
 	})
 }
 
-func (s *jobSync) untrackOne(ctx context.Context, pod job.PodKey) error {
-	err := s.c.api.Untrack(ctx, s.job.Namespace, pod, "")
+func (s *jobSync) untrackOne(ctx context.Context, u job.Untracking) error {
+	err := s.c.api.Untrack(ctx, s.job.Namespace, u.Pod, "")
 	if err != nil && !reconcile.IsGone(err) {
 		return err
 	}
+	if u.Ruling != "" {
+		podFailuresHandled.WithLabelValues(string(u.Ruling)).Inc()
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.state.tracker.MarkUntracked(pod.UID)
+	s.state.tracker.MarkUntracked(u.Pod.UID)
 	return nil
 }
 

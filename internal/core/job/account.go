@@ -30,6 +30,8 @@ const (
 type Accounting struct {
 	Status  *batchv1.JobStatus // nil if the stored status is current
 	Urgency Urgency
+	// BecameReady means that Status is the first to show all of the active pods as ready.
+	BecameReady bool
 	// Annotations replace the Job's annotations in the write of Status. They are nil if those are current.
 	Annotations map[string]string
 	// Untrack lists the finalizers to remove after Status is stored, or immediately if it is nil.
@@ -344,6 +346,7 @@ func (a *account) suspension() {
 // result compares the new status with the stored one.
 func (a *account) result() Accounting {
 	before := &a.o.Job.Status
+	a.out.BecameReady = allReady(a.status) && (!allReady(before) || a.status.Active > before.Active)
 	a.out.Urgency = a.urgency(before)
 	if a.out.Urgency != Nothing {
 		a.out.Status = a.status
@@ -362,7 +365,7 @@ func (a *account) urgency(before *batchv1.JobStatus) Urgency {
 	switch {
 	case !equality.Semantic.DeepEqual(before.Conditions, after.Conditions), a.out.Annotations != nil:
 		return AtOnce
-	case !before.StartTime.Equal(after.StartTime), allReady(after) && (!allReady(before) || after.Active > before.Active):
+	case !before.StartTime.Equal(after.StartTime), a.out.BecameReady:
 		return AtOnce
 	case counted && (interim || a.full):
 		return AtOnce

@@ -66,11 +66,14 @@ rules:
   verbs: [create]
 # Run history and backfills. Setting an owner reference requires delete.
 - apiGroups: [drover.dev]
-  resources: [cronjobhistories, backfills]
-  verbs: [get, list, watch, create, update, patch, delete]
+  resources: [cronjobhistories]
+  verbs: [get, list, watch, create, update, delete]
+- apiGroups: [drover.dev]
+  resources: [backfills]
+  verbs: [get, list, watch, create, patch, delete]
 - apiGroups: [drover.dev]
   resources: [backfills/status]
-  verbs: [update, patch]
+  verbs: [update]
 # To find the namespaces that opted in.
 - apiGroups: [""]
   resources: [namespaces]

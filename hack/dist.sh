@@ -4,6 +4,7 @@
 #   VERSION     default: the git tag of HEAD, else the chart's version
 #   PLATFORMS   platforms in addition to the host's; darwin gets only kubectl-drover
 #   DIST        output directory, default dist/release
+#   PUBLIC_ROOTS  if set, the image trusts Mozilla's root certificates instead of this machine's
 #   REPOSITORY  and REGISTRY: see hack/destination.sh
 set -euo pipefail
 umask 022
@@ -77,7 +78,8 @@ for platform in $platforms; do
 	done
 done
 
-go run ./hack/image -layout "$work/image" -version "$VERSION" -commit "$commit" -source "$homepage" -licenses "$licenses" "${static_dirs[@]}"
+go run ./hack/image -layout "$work/image" -version "$VERSION" -commit "$commit" -source "$homepage" -licenses "$licenses" \
+	${PUBLIC_ROOTS:+-public-roots} "${static_dirs[@]}"
 pack -C "$work/image" -cf "$out/drover-controller_$VERSION.oci.tar" oci-layout index.json blobs
 
 cp -RL deploy/chart/drover "$work/drover"

@@ -16,7 +16,7 @@ tag=$(git describe --tags --exact-match --match 'v[0-9]*' 2>/dev/null) || fail "
 export DIST=${DIST:-dist/release}
 [[ -z $(ls -A "$DIST" 2>/dev/null) ]] || fail "$DIST is not empty, and all of it would be published; remove it"
 
-# Nothing of this machine may reach the files: its paths, its C library, or settings in its environment.
-unset SOURCE_DATE_EPOCH GOEXPERIMENT
-export CGO_ENABLED=0 GOFLAGS='-trimpath -buildvcs=false' GOAMD64=v1 GOARM64=v8.0 GOWORK=off
+# Nothing of this machine may reach the files: its paths, its C library, its root certificates, or settings in its environment.
+unset SOURCE_DATE_EPOCH GOEXPERIMENT GOFIPS140 TAR_OPTIONS GZIP
+export CGO_ENABLED=0 GOFLAGS='-trimpath -buildvcs=false' GOAMD64=v1 GOARM64=v8.0 GOWORK=off PUBLIC_ROOTS=1
 VERSION=$tag PLATFORMS='linux/amd64 linux/arm64 darwin/amd64 darwin/arm64' exec hack/dist.sh

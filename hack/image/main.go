@@ -3,13 +3,12 @@
 // Command image writes the image with drover-controller and drover-server as an OCI layout, without a container engine. hack/dist.sh runs
 // it with a directory of binaries for each architecture:
 //
-//	image -layout DIR -version 1.2.3 -commit COMMIT -licenses FILE [-source URL] ARCH=DIR...
+//	image -layout DIR -version 1.2.3 -commit COMMIT -licenses FILE [-source URL] [-public-roots] ARCH=DIR...
 package main
 
 import (
 	"archive/tar"
 	"bytes"
-	"cmp"
 	"errors"
 	"flag"
 	"fmt"
@@ -32,6 +31,7 @@ func main() {
 	commit := flag.String("commit", "", "git commit")
 	source := flag.String("source", "", "URL of the repository")
 	licenses := flag.String("licenses", "", "file with the licences of the linked modules")
+	public := flag.Bool("public-roots", false, "include Mozilla's root certificates instead of this machine's")
 	flag.Parse()
 	labels := map[string]string{
 		"org.opencontainers.image.version":  *version,
@@ -41,12 +41,16 @@ func main() {
 	if *source != "" {
 		labels["org.opencontainers.image.source"] = *source
 	}
-	if err := writeLayout(*dir, *version, *licenses, labels, flag.Args()); err != nil {
+	roots, err := rootCertificates(*public)
+	if err != nil {
+		log.Fatal(err)
+	}
+	if err := writeLayout(*dir, *version, *licenses, roots, labels, flag.Args()); err != nil {
 		log.Fatalf("building the image: %v", err)
 	}
 }
 
-func writeLayout(dir, version, licenses string, labels map[string]string, binaries []string) error {
+func writeLayout(dir, version, licenses string, roots []byte, labels map[string]string, binaries []string) error {
 	if dir == "" || version == "" || licenses == "" || len(binaries) == 0 {
 		return errors.New("-layout, -version, -licenses and at least one ARCH=DIR are required")
 	}
@@ -54,7 +58,7 @@ func writeLayout(dir, version, licenses string, labels map[string]string, binari
 	var index v1.ImageIndex = empty.Index
 	for _, arg := range binaries {
 		arch, bin, _ := strings.Cut(arg, "=")
-		image, err := newImage(arch, bin, licenses, config)
+		image, err := newImage(arch, bin, licenses, roots, config)
 		if err != nil {
 			return fmt.Errorf("%s: %w", arch, err)
 		}
@@ -69,15 +73,12 @@ func writeLayout(dir, version, licenses string, labels map[string]string, binari
 	}))
 }
 
-// newImage returns an image of one layer. It includes the build host's root certificates, which notifications and OIDC need.
-func newImage(arch, bin, licenses string, config v1.Config) (v1.Image, error) {
-	const roots = "etc/ssl/certs/ca-certificates.crt"
+// newImage returns an image of one layer.
+func newImage(arch, bin, licenses string, roots []byte, config v1.Config) (v1.Image, error) {
 	var files bytes.Buffer
 	w := tar.NewWriter(&files)
-	if err := addFile(w, cmp.Or(os.Getenv("SSL_CERT_FILE"), "/"+roots), roots, 0o644); err != nil {
-		return nil, fmt.Errorf("%w; install ca-certificates, or set SSL_CERT_FILE to a CA bundle", err)
-	}
 	if err := errors.Join(
+		addContent(w, roots, rootsFile, 0o644),
 		addFile(w, bin+"/drover-controller", "drover-controller", 0o755), addFile(w, bin+"/drover-server", "drover-server", 0o755),
 		addFile(w, "LICENSE", "LICENSE", 0o644), addFile(w, "NOTICE", "NOTICE", 0o644),
 		addFile(w, licenses, "THIRD_PARTY_LICENSES", 0o644), w.Close(),
@@ -101,9 +102,13 @@ func addFile(w *tar.Writer, source, name string, mode int64) error {
 	if err != nil {
 		return err
 	}
+	return addContent(w, content, name, mode)
+}
+
+func addContent(w *tar.Writer, content []byte, name string, mode int64) error {
 	if err := w.WriteHeader(&tar.Header{Name: name, Mode: mode, Size: int64(len(content))}); err != nil {
 		return err
 	}
-	_, err = w.Write(content)
+	_, err := w.Write(content)
 	return err
 }

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # The image with drover-controller and drover-server. `make dist` builds one without Docker.
 #
-#   docker build --build-arg VERSION=v0.3.0 --build-arg COMMIT=$(git rev-parse --short=12 HEAD) -t drover-controller .
+#   docker build --build-arg VERSION=v0.4.0 --build-arg COMMIT=$(git rev-parse --short=12 HEAD) -t drover-controller .
 #
 # The builder needs Go's module proxy; the result holds the two static binaries and root certificates.
 ARG GO_VERSION=1.26

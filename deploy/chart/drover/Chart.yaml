@@ -4,5 +4,5 @@ name: drover
 description: Drover's controllers for Jobs, CronJobs and Volcano Jobs, and its run history and dashboard
 type: application
 keywords: [batch, job, cronjob, volcano]
-version: 0.3.0
-appVersion: "0.3.0"
+version: 0.4.0
+appVersion: "0.4.0"

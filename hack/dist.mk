@@ -13,7 +13,7 @@ release: ## build the release of HEAD's tag for all platforms into dist/release;
 publish: ## push the image and the chart of dist/release; needs the same REPOSITORY, or REGISTRY
 	@hack/publish.sh
 
-test-release: ## build a release twice and compare, and run the arm64 controller under QEMU; takes hours
+test-release: ## build a release twice and compare, install it, and run the arm64 controller under QEMU; needs root, takes hours
 	@hack/test-release.sh
 
 install: ## install the binaries into PREFIX/bin (/usr/local for root, else ~/.local)

@@ -77,6 +77,10 @@ for platform in $platforms; do
 		(cd "$stage" && ARCH=$arch "$work/nfpm" package --config "$root/hack/nfpm.yaml" --packager "$format" --target "$out" >/dev/null)
 	done
 done
+# nfpm writes 1.2.3-rc.1 as 1.2.3~rc.1. GitHub would rename such a file, and SHA256SUMS would no longer cover it.
+for package in "$out"/*~*; do
+	[[ ! -e $package ]] || mv "$package" "${package%~*}-${package##*~}"
+done
 
 go run ./hack/image -layout "$work/image" -version "$VERSION" -commit "$commit" -source "$homepage" -licenses "$licenses" \
 	${PUBLIC_ROOTS:+-public-roots} "${static_dirs[@]}"

@@ -59,16 +59,21 @@ func (c *cluster) largeGroup(ctx context.Context) ([]metric, error) {
 		if err := c.finishPods(ctx); err != nil {
 			return err
 		}
-		return errors.Join(
-			c.await(ctx, "the members to complete", c.seen.reached(statusComplete, members...)),
-			c.await(ctx, "their pods", c.seen.reached(podSucceeded, members...)), // that watch can be behind
-		)
+		for fifth := 1; fifth <= 5; fifth++ { // members run roughly in the order of their creation
+			done := members[:len(members)*fifth/5]
+			if err := c.await(ctx, "the members to complete", c.seen.reached(statusComplete, done...)); err != nil {
+				return err
+			}
+			fmt.Fprintf(os.Stderr, "  %d members complete after %.0f s\n", len(done), time.Since(c.loadStart).Seconds())
+		}
+		return c.await(ctx, "their pods", c.seen.reached(podSucceeded, members...)) // that watch can be behind
 	})
 	drain := c.costOfLoad()
 	return []metric{
 		{"Members that started before the previous one had finished", float64(c.seen.overlaps(append(members, "holder"))), atMost(0)},
 		{"Restart: controller CPU per member (ms)", max(0, restart-emptyStart) / n, nil},
 		{"Drain: controller CPU per member (ms)", drain.controllerMillis / n, nil},
+		{"Drain: API server CPU per member (ms)", drain.serverMillis / n, nil},
 		{"Drain: members per second", n / drain.seconds, nil},
 		{"Other namespace: restart to pod (s)", c.seen.delays(submitted, podCreated, unrelated)[0], nil},
 		{"Other namespace: Job to pod while the group fills, max (s)", whileFilling, atMost(1)},

@@ -30,8 +30,9 @@ type scenario struct {
 var scenarios = map[string]scenario{
 	"find-a-failure.md":  {options: realcluster.Options{Release: realcluster.Current, Helm: []string{serverOnly}}},
 	"gpu-gangs.md":       {before: addGPUs},
+	"kueue.md":           {before: func(_ *testing.T, c *realcluster.Cluster) { c.StartKueue() }},
 	"least-privilege.md": {after: checkConfinement},
-	"upgrade.md":         {options: realcluster.Options{Release: "4c8c9ba"}},
+	"upgrade.md":         {options: realcluster.Options{Release: "4c8c9ba", Helm: []string{"--set=server.enabled=true"}}},
 }
 
 func TestGuides(t *testing.T) {

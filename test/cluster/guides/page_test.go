@@ -43,9 +43,10 @@ var (
 	exitComment = regexp.MustCompile(`# exits with (\d+)$`)
 	// A reader repeats these until the cluster has caught up. Repeating any other command could hide that it failed.
 	readOnly = regexp.MustCompile(`^kubectl (-n \S+ )?(get|logs|drover (ls|history|explain|logs|tree)) `)
-	// Timestamps, times of day, durations, the suffixes of scheduled Jobs and backfills, and random suffixes.
-	variable = regexp.MustCompile(`\d{4}-\d\d-\d\d[T ]\d\d:\d\d[\d:.+Z]*|\b\d\d:\d\d(:\d\d)?\b|<?\b(\d[\d.]*(ms|[smhd]))+\b|` +
-		`(-b[0-9a-z]+)?-\d{8}\b|-[bcdfghj-np-tv-xz24-9]{5}\b`)
+	// The suffixes of scheduled Jobs, and random suffixes.
+	suffix = regexp.MustCompile(`-(\d{8}|[bcdfghj-np-tv-xz24-9]{5})\b`)
+	// Timestamps, times of day and durations.
+	times = regexp.MustCompile(`\d{4}-\d\d-\d\d[T ]\d\d:\d\d[\d:.+Z]*|\b\d\d:\d\d(:\d\d)?\b|<?\b(\d[\d.]*(ms|[smhd]))+\b`)
 )
 
 func (s step) exitCode() int {
@@ -75,7 +76,8 @@ func (s step) check(output string, code int) error {
 
 func matches(want, got string) bool {
 	normalize := func(line string) string {
-		return strings.Join(strings.Fields(variable.ReplaceAllString(line, "*")), " ")
+		line = suffix.ReplaceAllString(line, "-*") // keeps the hyphen, so that "report-..." matches
+		return strings.Join(strings.Fields(times.ReplaceAllString(line, "*")), " ")
 	}
 	pattern := strings.ReplaceAll(regexp.QuoteMeta(normalize(want)), `\.\.\.`, ".*")
 	return regexp.MustCompile("^" + pattern + "$").MatchString(normalize(got))

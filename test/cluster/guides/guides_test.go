@@ -29,6 +29,7 @@ type scenario struct {
 
 var scenarios = map[string]scenario{
 	"find-a-failure.md":  {options: realcluster.Options{Release: realcluster.Current, Helm: []string{serverOnly}}},
+	"gitops.md":          {after: checkSyncs},
 	"gpu-gangs.md":       {before: addGPUs},
 	"kueue.md":           {before: func(_ *testing.T, c *realcluster.Cluster) { c.StartKueue() }},
 	"least-privilege.md": {after: checkConfinement},

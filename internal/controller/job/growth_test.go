@@ -14,6 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/drover-dev/drover/internal/controller/reconciletest"
+	"github.com/drover-dev/drover/internal/kubeclient/limiter"
 )
 
 // These tests check that the state of a Job does not grow with the number of events.
@@ -94,5 +95,23 @@ func TestPodsThatTheWatchDeliversFirstAreForgotten(t *testing.T) {
 	}
 	if n := s.state().pods.Len(); n > 0 {
 		t.Errorf("the add events of %d pods are still expected", n)
+	}
+}
+
+func TestOnlyPodsWithAFinalizerTakeAPermitAfterTheJobIsGone(t *testing.T) {
+	s := newStory(t, Config{})
+	s.submit(withPods(20))
+	s.Settle()
+	for _, p := range s.activePods()[1:] {
+		s.cluster.Finish(p, 0)
+	}
+	s.Pass(time.Minute)
+	key := jobOrphanKey(s.cluster.FindJob("default", "j"))
+	s.cluster.Remove("default", "j")
+	s.deliverJobs(math.MaxInt)
+	calls := 0
+	reconciletest.Must(t, s.c.syncOrphans(limiter.Until(t.Context(), func() bool { calls++; return false }), key))
+	if calls != 1 {
+		t.Errorf("the batch has %d calls, want one for the pod that has the finalizer", calls)
 	}
 }

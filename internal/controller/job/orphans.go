@@ -45,6 +45,8 @@ func (c *Controller) syncOrphans(ctx context.Context, key string) error {
 	if err != nil {
 		return fmt.Errorf("reading the pods of a former Job from the cache: %w", err)
 	}
+	// Each call waits for a permit, and most pods of a large Job need no request.
+	pods = slices.DeleteFunc(pods, func(o any) bool { return !job.IsTracked(o.(*corev1.Pod)) })
 	limiter.Each(ctx, limiter.Cleanup, len(pods), func(i int) {
 		p := pods[i].(*corev1.Pod)
 		if c.freeOrphan(ctx, p) != nil {

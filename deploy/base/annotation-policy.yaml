@@ -20,8 +20,8 @@ spec:
     expression: >-
       ['after', 'after-timeout', 'avoid-failed-nodes', 'backfill', 'backoff', 'catch-up', 'catch-up-limit', 'concurrency', 'day-filter',
       'day-match', 'deadline', 'dst', 'due-within', 'group', 'group-limit', 'host-filesystem', 'host-process', 'imported-source',
-      'items', 'ledger', 'max-active',
-      'not-before', 'notify', 'notify-after', 'on-edit', 'oom-retry', 'overrides', 'prune-terminated', 'rerun-of', 'respect-concurrency',
+      'items', 'ledger', 'max-active', 'not-before',
+      'notify', 'notify-after', 'on-edit', 'oom-retry', 'overrides', 'prune-terminated', 'pruned', 'rerun-of', 'respect-concurrency',
       'respect-minimum', 'retain-failed-logs', 'retry-of', 'retry-state', 'run-env', 'run-of', 'scheduled-by', 'skip-dates', 'spread',
       'start-state', 'start-timeout', 'start-timeout-from', 'suspend', 'ttl-when-aborted']
   # Drover's prefix and its near misses. Keep it equal to suggest.CutPrefix.

@@ -56,6 +56,10 @@ var builtInScenarios = []*scenario{
 		script: applying(adoptedCronJob("1", noHistory, "")), want: ranOnceAndIsGone,
 	},
 	{
+		name: "adopted-built-in-far-behind", config: marked("job", "cronjob"), releasable: true, builtInLatency: stalledBuiltIn, long: true,
+		script: applying(adoptedCronJob("1", noHistory, runByDrover)), want: ranOnceAndIsGone,
+	},
+	{
 		name: "adopted-ttl-0", config: marked("job", "cronjob"), releasable: true,
 		script: applying(adoptedCronJob("1", "", runByDrover+zeroTTL)), want: ranOnceAndIsGone,
 	},

@@ -28,6 +28,8 @@ const (
 	fastBuiltIn = 23 * time.Millisecond
 	// slowBuiltIn waits for its rate limiter. With 250 CronJobs due at once, the real one is more than 15 s late.
 	slowBuiltIn = 17*time.Second + 13*time.Millisecond
+	// stalledBuiltIn is so late that Drover prunes first.
+	stalledBuiltIn = 47*time.Second + 13*time.Millisecond
 )
 
 // expireJob is the TTL controller, which ignores spec.managedBy and waits for no CronJob. It deletes one Job or starts the timer of

@@ -92,7 +92,24 @@ func (s *cronSync[C, J]) prune(ctx context.Context, p *cronjob.Plan, out *cronjo
 	if len(out.Start)+len(s.facts.Status.Active) > 0 { // a status write follows
 		class = limiter.Status
 	}
-	limiter.Each(ctx, class, len(p.Prune), func(i int) { out.Prune[i] = s.delete(ctx, p.Prune[i]) })
+	limiter.Each(ctx, class, len(p.Prune), func(i int) { out.Prune[i] = s.pruneJob(ctx, p.Prune[i]) })
+}
+
+// pruneJob deletes a Job. Next to the built-in controller it only marks it, for prunedJobs.
+func (s *cronSync[C, J]) pruneJob(ctx context.Context, d cronjob.Deletion) error {
+	if s.role != spec.Shared {
+		return s.delete(ctx, d)
+	}
+	err := s.c.holds.MarkPruned(ctx, s.facts.Namespace, d.Name, d.UID, s.facts.UID)
+	if !apierrors.IsForbidden(err) {
+		return err
+	}
+	// The admission plugin OwnerReferencesPermissionEnforcement denies that write. The run is stored, so a deletion without it risks only
+	// a FailedDelete event.
+	if err = s.delete(ctx, d); err == nil {
+		s.c.reportDeleted(s.cron, d.Name)
+	}
+	return err
 }
 
 func (s *cronSync[C, J]) isListedActive(d cronjob.Deletion) bool {

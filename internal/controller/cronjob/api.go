@@ -31,8 +31,9 @@ type cronAPI[C, J apiObject] interface {
 	DeleteJobWithPods(ctx context.Context, namespace, name string, uid types.UID) error
 }
 
-// holdAPI holds the requests for Jobs that have spec.RecordFinalizer; see package jobhold.
+// holdAPI holds the requests that keep Jobs from the built-in controllers; see package jobhold.
 type holdAPI interface {
+	MarkPruned(ctx context.Context, namespace, name string, uid, cronJob types.UID) error
 	ReleaseJob(ctx context.Context, namespace, name string, uid types.UID) error
 	StopJob(ctx context.Context, namespace, name string, uid types.UID) error
 }

@@ -73,6 +73,7 @@ type Controller[C, J apiObject] struct {
 	crons        cache.Indexer
 	jobs         cache.Indexer // has the indexes jobsOfCronJob and heldJobs
 	deletedJobs  *informers.DeletedJobs
+	pruned       *prunedJobs // nil without cfg.Marked
 	histories    resource[*v1alpha1.CronJobHistory]
 	backfills    resource[*v1alpha1.Backfill] // has the index backfillsOfCronJob
 	synced       []cache.InformerSynced
@@ -118,6 +119,11 @@ func New(cfg Config, client kubernetes.Interface, caches *informers.KubeCaches, 
 	if err := c.addHandlers(crons, jobs); err != nil {
 		return nil, err
 	}
+	if cfg.Marked {
+		if err := c.watchPruned(client, caches); err != nil {
+			return nil, err
+		}
+	}
 	return c, c.watchResources(client)
 }
 
@@ -145,6 +151,10 @@ func (c *Controller[C, J]) Run(ctx context.Context) error {
 	}
 	defer c.cfg.Dependencies.leave(c.kind.name)
 	defer c.flush(ctx)
+	loops := []reconcile.Loop{{Queue: c.queue, Sync: c.sync, Elastic: c.cfg.elastic}}
+	if c.pruned != nil {
+		loops = append(loops, reconcile.Loop{Queue: c.pruned.queue, Sync: c.pruned.sync, Cleanup: true})
+	}
 	return c.runner.Run(ctx, reconcile.Spec{
 		Informers: func(ctx context.Context, running *sync.WaitGroup) {
 			for _, run := range c.runResources {
@@ -156,7 +166,7 @@ func (c *Controller[C, J]) Run(ctx context.Context) error {
 		},
 		Synced:     c.synced,
 		OnStart:    c.onStart,
-		Loops:      []reconcile.Loop{{Queue: c.queue, Sync: c.sync, Elastic: c.cfg.elastic}},
+		Loops:      loops,
 		Background: c.runAlarms,
 	})
 }

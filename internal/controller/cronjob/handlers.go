@@ -153,7 +153,7 @@ func (c *Controller[C, J]) childUpdated(before, after J) {
 		return
 	}
 	b, a := c.kind.child(before), c.kind.child(after)
-	b.ResourceVersion, b.Started = a.ResourceVersion, a.Started
+	b.ResourceVersion, b.Started, b.Pruned = a.ResourceVersion, a.Started, a.Pruned
 	if a.Controller != b.Controller {
 		c.enqueueOwner(before)
 	}

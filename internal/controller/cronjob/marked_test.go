@@ -213,7 +213,7 @@ func TestHistoryStaysWholeAcrossHandoversAndRestarts(t *testing.T) {
 	}
 }
 
-func TestAdoptedCronJobLeavesFinishedJobsToTheBuiltInController(t *testing.T) {
+func TestAdoptedCronJobLeavesFinishedJobsToABuiltInControllerThatKeepsUp(t *testing.T) {
 	w := newMarkedWorld(t, "* * * * *", adopted, withLimits(0, 0))
 	w.settle()
 	same(t, "confirmed", true, record.AdoptionConfirmed(spec.FromBatch(w.cron())))
@@ -225,9 +225,11 @@ func TestAdoptedCronJobLeavesFinishedJobsToTheBuiltInController(t *testing.T) {
 	w.work(10)
 	w.pass(time.Second)
 	same(t, "requests when it finishes", "", w.takeRequests())
+	same(t, "Jobs", []string{jobAt("c", "12:01:00")}, w.jobs())
+	w.builtInPrunes()
 	w.edit(withAnnotation(spec.AnnotationSuspend, "true"))
 	w.pass(time.Minute)
-	same(t, "Jobs", []string{jobAt("c", "12:01:00")}, w.jobs())
+	same(t, "pruned by Drover", false, slices.Contains(w.requests, "PATCH job owner"))
 	same(t, "active", 0, len(w.cron().Status.Active))
 	same(t, "events", []string{"c Normal SuccessfulCreate: Created job " + jobAt("c", "12:01:00")}, w.takeEvents())
 	same(t, "history", []string{"12:01:00 started", "12:02:00 skipped: suspended"}, w.history("c"))

@@ -16,6 +16,7 @@ import (
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
@@ -31,6 +32,7 @@ import (
 	"github.com/drover-dev/drover/internal/controller/reconciletest"
 	"github.com/drover-dev/drover/internal/core/cronjob"
 	"github.com/drover-dev/drover/internal/core/cronjob/spec"
+	"github.com/drover-dev/drover/internal/core/run"
 	"github.com/drover-dev/drover/internal/testutil/fakecrd"
 	"github.com/drover-dev/drover/internal/testutil/simulate"
 )
@@ -486,6 +488,23 @@ func (a simulatedCronAPI) DeleteJobWithPods(_ context.Context, namespace, name s
 
 func (a simulatedCronAPI) ReleaseJob(_ context.Context, namespace, name string, uid types.UID) error {
 	return a.RemoveJobFinalizer(namespace, name, uid, spec.RecordFinalizer)
+}
+
+func (a simulatedCronAPI) MarkPruned(_ context.Context, namespace, name string, uid, _ types.UID) error {
+	lost, err := a.Request("PATCH job owner")
+	if err != nil {
+		return err
+	}
+	if j := a.FindJob(namespace, name); j == nil || j.UID != uid {
+		return apierrors.NewNotFound(batchv1.Resource("jobs"), name)
+	}
+	a.Edit(namespace, name, markPruned)
+	return lost()
+}
+
+func markPruned(j *batchv1.Job) {
+	metav1.SetMetaDataAnnotation(&j.ObjectMeta, run.PrunedAnnotation, string(j.UID))
+	j.OwnerReferences[0].Controller = new(false)
 }
 
 func (a simulatedCronAPI) StopJob(_ context.Context, namespace, name string, uid types.UID) error {

@@ -130,6 +130,10 @@ func (a *account) pruned(results []error) {
 			a.wake(a.at)
 			return
 		}
+		if results[i] == nil && a.o.Rules.Role == spec.Shared { // SuccessfulDelete follows with the deletion
+			a.m.deleted = with(a.m.deleted, del.UID)
+			continue
+		}
 		if a.deleted(del, results[i]) {
 			continue
 		}

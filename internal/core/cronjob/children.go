@@ -21,6 +21,7 @@ import (
 // Source: Kubernetes v1.37 CronJob controller.
 // Differs: terminating Jobs are not counted. Upstream deletes them again, and warns when they are gone.
 func (d *decision) prune() {
+	shared := d.r.Role == spec.Shared
 	var kept map[types.UID]retry // drops the Jobs that no longer need pruning
 	for _, class := range [...]struct {
 		result spec.Result
@@ -31,7 +32,8 @@ func (d *decision) prune() {
 		}
 		var jobs []*spec.Child
 		for _, c := range d.sorted {
-			if c.Result == class.result && !c.Deleting && (!c.Terminated || !d.o.CronJob.Spec.KeepTerminated) {
+			leaving := c.Deleting || c.Pruned && shared
+			if c.Result == class.result && !leaving && (!c.Terminated || !d.o.CronJob.Spec.KeepTerminated) {
 				jobs = append(jobs, c)
 			}
 		}
@@ -47,14 +49,20 @@ func (d *decision) prune() {
 			if isNeeded(c) {
 				continue
 			}
-			if d.isUnstored(c) || d.isResultUnstored(c) {
+			if d.isUnstored(c) || d.isResultUnstored(c) || shared && !d.isSettled(c) {
 				d.plan.AfterStore = true
 				continue
 			}
-			if r, ok := d.m.pruneRetries[c.UID]; ok {
+			r, postponed := d.m.pruneRetries[c.UID]
+			if shared {
+				r.at, postponed = d.takeOverAt(r.at), true
+			}
+			if postponed {
 				kept = put(kept, c.UID, r)
 				if wait := r.at.Sub(d.o.Now); wait > 0 && wait <= d.o.Options.RetryMax { // longer: the clock was set back
-					d.because("%s could not be deleted: retrying at %s", c.Name, spec.FormatTime(r.at))
+					if r.failures > 0 {
+						d.because("%s could not be deleted: retrying at %s", c.Name, spec.FormatTime(r.at))
+					}
 					d.wake(r.at)
 					continue
 				}
@@ -225,10 +233,15 @@ func (d *decision) recordResult(c *spec.Child) {
 	if t == nil || t.Outcome != record.Started {
 		return
 	}
-	// The Job outranks a guess: a lagging cache can make it look gone, and a manual run can set lastSuccessfulTime.
-	if t.Result == spec.Running || t.Result == spec.Gone || t.Inferred {
+	if lacksResult(t) {
 		t.Result, t.Took, t.Inferred = c.Result, c.RunTime(), false
 	}
+}
+
+// lacksResult reports whether a finished Job has more to say about a started run. The Job outranks a guess: a lagging cache can make it
+// look gone, and a manual run can set lastSuccessfulTime.
+func lacksResult(t *record.Tick) bool {
+	return t.Result == spec.Running || t.Result == spec.Gone || t.Inferred
 }
 
 // with returns a copy of set that contains uid.

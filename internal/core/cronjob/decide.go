@@ -26,7 +26,8 @@ type Plan struct {
 	Replace []Deletion
 	// Start lists Jobs to create, in order. The first failure stops the rest.
 	Start []spec.Start
-	// Prune lists finished Jobs beyond the history limits. The controller may postpone these deletions.
+	// Prune lists finished Jobs beyond the history limits. The controller may postpone these deletions. In the role Shared it only
+	// takes them from the built-in controller, and deletes and reports them after DeletionDelay.
 	Prune  []Deletion
 	Events []Event
 	// Wake is the latest time of the next decision. Zero means at the next watch event.
@@ -66,9 +67,7 @@ func Decide(o Observed) Plan {
 	}
 	d.detectEdit()
 	d.recordSchedule()
-	if d.r.Role == spec.Sole {
-		d.prune()
-	}
+	d.prune()
 	d.syncActive()
 	if d.mayStart() {
 		d.reportCycle()
@@ -121,7 +120,7 @@ type decision struct {
 
 	graph  *graph.Graph // see pipeline
 	self   *graph.Step
-	stored *record.Ledger // see isResultUnstored
+	stored *record.Ledger // see storedRecord
 }
 
 func begin(o Observed) *decision {

@@ -54,6 +54,9 @@ func (d *decision) handOver() {
 		d.takeOver()
 	}
 	l.BuiltIn = observing
+	if c.Adopted && (l.Adopted != c.Generation || d.m.adoptedAt.IsZero()) {
+		d.m.adoptedAt = d.o.Now
+	}
 	if !c.Adopted {
 		l.Adopted, d.m.urgent = 0, d.m.urgent || l.Adopted != 0 // StoredRole depends on this
 	} else if l.Adopted != c.Generation {

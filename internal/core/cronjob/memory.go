@@ -28,11 +28,13 @@ type Memory struct {
 	// storedUntil is the latest start that the API server has recorded, in the status or the ledger. It stays if a user resets the
 	// status.
 	storedUntil time.Time
+	// adoptedAt is when this generation of an adopted CronJob was first seen.
+	adoptedAt time.Time
 
 	seen         []types.UID            // active Jobs that the cache has shown
 	unseen       []sighting             // active Jobs that it has not shown yet
 	deleted      map[types.UID]struct{} // deleted Jobs that the cache may still show
-	pruneRetries map[types.UID]retry    // Jobs whose pruning failed
+	pruneRetries map[types.UID]retry    // Jobs whose pruning failed, or is left to the built-in controller for now
 	reported     map[types.UID]struct{} // unexpected Jobs that were reported
 
 	cycle string // the dependency cycle that was reported

@@ -106,18 +106,24 @@ func (d *decision) isResultUnstored(c *spec.Child) bool {
 	if !storesResults(d.o, &d.ledger) || c.Due.IsZero() || d.o.Options.LedgerSize == 0 {
 		return false
 	}
-	if d.stored == nil {
-		d.stored = new(record.Load(d.o.CronJob))
-	}
-	if !d.stored.Results.Kept {
+	stored := d.storedRecord()
+	if !stored.Results.Kept {
 		return true
 	}
 	// Without a CronJobHistory, the next write stores only the sets.
 	next := d.ledger.Runs
-	if !d.stored.Tracked {
+	if !stored.Tracked {
 		next = record.Runs{Results: next.Results}
 	}
-	return d.stored.Lacks(name, c) && !next.Lacks(name, c)
+	return stored.Lacks(name, c) && !next.Lacks(name, c)
+}
+
+// storedRecord returns the record as the API server has it.
+func (d *decision) storedRecord() *record.Ledger {
+	if d.stored == nil {
+		d.stored = new(record.Load(d.o.CronJob))
+	}
+	return d.stored
 }
 
 // RecordBackfill returns the Memory that has the ends of a backfill's runs: the results of its Jobs, and the times that it has given

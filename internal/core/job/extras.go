@@ -40,7 +40,7 @@ var known = append([]string{
 	BackoffAnnotation, StartTimeoutAnnotation, run.RetainFailedLogsAnnotation, run.RetryOfAnnotation, run.RerunOfAnnotation,
 	run.RespectConcurrencyAnnotation,
 	ItemsAnnotation, StartTimeoutFromAnnotation, OOMRetryAnnotation, AvoidFailedNodesAnnotation,
-	RetryStateAnnotation, start.StateKey, run.OfAnnotation,
+	RetryStateAnnotation, start.StateKey, run.OfAnnotation, run.PrunedAnnotation,
 	"drover.dev/notify", "drover.dev/notify-after", // validated by the notifier
 	"drover.dev/overrides", // set by the trigger command
 }, start.Annotations()...)

@@ -44,7 +44,7 @@ func Rerun(old *batchv1.Job, name string) *batchv1.Job {
 	j.Spec.Suspend = nil
 	for _, key := range []string{
 		corev1.LastAppliedConfigAnnotation, batchv1.CronJobScheduledTimestampAnnotation, "batch.kubernetes.io/job-tracking",
-		run.RetryOfAnnotation, run.RerunOfAnnotation, RetryStateAnnotation,
+		run.RetryOfAnnotation, run.RerunOfAnnotation, run.PrunedAnnotation, RetryStateAnnotation,
 	} {
 		delete(j.Annotations, key)
 	}

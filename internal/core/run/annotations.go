@@ -25,6 +25,8 @@ const (
 	InstantiateAnnotation = "cronjob.kubernetes.io/instantiate"
 	// RespectConcurrencyAnnotation is "true" on a manual Job that counts toward the concurrency policy.
 	RespectConcurrencyAnnotation = "drover.dev/respect-concurrency"
+	// PrunedAnnotation has the UID of a Job that Drover is about to delete; see IsPruned.
+	PrunedAnnotation = "drover.dev/pruned"
 	// RetainFailedLogsAnnotation sets whether the logs of a workload's pods are kept; see RetainsLogs.
 	RetainFailedLogsAnnotation = "drover.dev/retain-failed-logs"
 	// BackfillLabel has the number of the backfill that started a Job.

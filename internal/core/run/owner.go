@@ -45,13 +45,35 @@ type Owner struct {
 	UID types.UID
 }
 
-// OwnerOf returns the controller of o.
+// OwnerOf returns the controller of o. A pruned Job still belongs to its CronJob.
 func OwnerOf(o metav1.Object) Owner {
 	ref := metav1.GetControllerOfNoCopy(o)
+	if ref == nil {
+		ref = prunedFrom(o)
+	}
 	if ref == nil {
 		return Owner{}
 	}
 	return Owner{Ref: Ref{Kind: KindOfReference(ref), Name: ref.Name}, UID: ref.UID}
+}
+
+// IsPruned reports whether Drover has taken a Job from the built-in CronJob controller in order to delete it. Its CronJob is then
+// still its owner, but no longer its controller. The annotation has the UID, so that it does not apply to a copy of the Job.
+func IsPruned(job metav1.Object) bool {
+	return metav1.GetControllerOfNoCopy(job) == nil && prunedFrom(job) != nil
+}
+
+func prunedFrom(job metav1.Object) *metav1.OwnerReference {
+	if uid := job.GetAnnotations()[PrunedAnnotation]; uid == "" || uid != string(job.GetUID()) {
+		return nil
+	}
+	refs := job.GetOwnerReferences()
+	for i := range refs {
+		if KindOfReference(&refs[i]) == KindCronJob {
+			return &refs[i]
+		}
+	}
+	return nil
 }
 
 // Exists reports whether the object has a controller of any kind.

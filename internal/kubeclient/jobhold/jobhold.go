@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package jobhold has the requests for Jobs with spec.RecordFinalizer. Package cronjob decides when to send them.
+// Package jobhold has the requests that keep Jobs from the built-in controllers, mostly with spec.RecordFinalizer. Package cronjob
+// decides when to send them.
 package jobhold
 
 import (
@@ -40,6 +41,15 @@ func (c Client) ReleaseJob(ctx context.Context, namespace, name string, uid type
 	if apierrors.IsNotFound(err) {
 		return nil
 	}
+	return err
+}
+
+// MarkPruned takes a Job from the built-in controller; see run.IsPruned. It fails if the Job or its owner has changed. Like ReleaseJob,
+// it writes through the status subresource.
+func (c Client) MarkPruned(ctx context.Context, namespace, name string, uid, cronJob types.UID) error {
+	patch := fmt.Appendf(nil, `{"metadata":{"uid":%q,"annotations":{%q:%[1]q},"ownerReferences":[{"uid":%[3]q,"controller":false}]}}`,
+		uid, run.PrunedAnnotation, cronJob)
+	_, err := c.Kube.BatchV1().Jobs(namespace).Patch(ctx, name, types.StrategicMergePatchType, patch, metav1.PatchOptions{}, "status")
 	return err
 }
 

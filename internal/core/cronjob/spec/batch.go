@@ -81,6 +81,7 @@ func ChildFromBatch(j *batchv1.Job) Child {
 	c := childOf(j)
 	c.Started = timeOf(j.Status.StartTime) // also of a Job that failed while it waited: upstream prunes in this order
 	c.Held = slices.Contains(j.Finalizers, RecordFinalizer)
+	c.Pruned = run.IsPruned(j)
 	c.Cascading = c.Orphaning || slices.Contains(j.Finalizers, metav1.FinalizerDeleteDependents)
 	return c
 }

@@ -76,6 +76,7 @@ type Child struct {
 	Orphaning  bool      // its deletion leaves its pods running
 	Cascading  bool      // its deletion is in the foreground or orphans its pods
 	Held       bool      // it has RecordFinalizer
+	Pruned     bool      // see run.IsPruned
 	Due        time.Time // scheduled time from its annotation; zero: none
 	Manual     bool      // started manually
 	Triggered  bool      // started manually, under the concurrency policy

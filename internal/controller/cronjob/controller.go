@@ -85,6 +85,7 @@ type Controller[C, J apiObject] struct {
 	alarms *alarms
 	states reconcile.States[string, cronState[C]]
 	zones  zones
+	steps  stepCache
 
 	awake     atomic.Pointer[time.Time]        // since when the clock has been followed without a gap
 	optedIn   atomic.Pointer[sets.Set[string]] // namespaces; only with cfg.Marked
@@ -135,7 +136,7 @@ func newController[C, J apiObject](kind cronKind[C, J], cfg Config, api cronAPI[
 		kind: kind, cfg: cfg, api: api, events: events, clock: clk, log: log,
 		runner: reconcile.NewRunner(log), queue: reconcile.NewFairQueue(kind.name, cfg.Workers, clk), alarms: newAlarms(),
 		histories: missingResource[*v1alpha1.CronJobHistory](nil), backfills: missingResource[*v1alpha1.Backfill](kind.backfillIndexers()),
-		deletedJobs: informers.NewDeletedJobs(),
+		deletedJobs: informers.NewDeletedJobs(), steps: newStepCache(),
 	}
 	c.awake.Store(new(clk.Now()))
 	c.optedIn.Store(&sets.Set[string]{})

@@ -173,8 +173,11 @@ func (c *Controller[C, J]) step(key string, requested []*v1alpha1.Backfill) *gra
 	if written != nil && (history == nil || !reconcile.IsAsNew(history, written)) {
 		history = written
 	}
-	facts.Attach(history, backfills)
-	return graph.NewStep(facts, cronjob.ReadAs(c.role(facts), facts, c.zones.load, c.cfg.Local), jobs)
+	inputs := stepInputs{uid: cron.GetUID(), version: cron.GetResourceVersion(), history: history, backfills: backfills, jobs: jobs}
+	return c.steps.get(key, inputs, func() *graph.Step {
+		facts.Attach(history, backfills)
+		return graph.NewStep(facts, cronjob.ReadAs(c.role(facts), facts, c.zones.load, c.cfg.Local), jobs)
+	})
 }
 
 // foreignBackfills returns the Backfills of a CronJob of the other API, as this controller's cache has them.

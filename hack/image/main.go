@@ -62,7 +62,8 @@ func writeLayout(dir, version, licenses string, roots []byte, labels map[string]
 		if err != nil {
 			return fmt.Errorf("%s: %w", arch, err)
 		}
-		index = mutate.AppendManifests(index, mutate.IndexAddendum{Add: image, Descriptor: v1.Descriptor{Platform: &v1.Platform{OS: "linux", Architecture: arch}}})
+		platform := v1.Descriptor{Platform: &v1.Platform{OS: "linux", Architecture: arch}}
+		index = mutate.AppendManifests(index, mutate.IndexAddendum{Add: plainImage{image}, Descriptor: platform})
 	}
 	path, err := layout.Write(dir, empty.Index)
 	if err != nil {
@@ -72,6 +73,11 @@ func writeLayout(dir, version, licenses string, roots []byte, labels map[string]
 		"org.opencontainers.image.ref.name": version, "io.containerd.image.name": "docker.io/library/drover-controller:" + version,
 	}))
 }
+
+// plainImage has no artifact type in an index. skopeo 1.9 drops that field, and so refuses to copy the index with --preserve-digests.
+type plainImage struct{ v1.Image }
+
+func (plainImage) ArtifactType() (string, error) { return "", nil }
 
 // newImage returns an image of one layer.
 func newImage(arch, bin, licenses string, roots []byte, config v1.Config) (v1.Image, error) {

@@ -33,7 +33,7 @@ func TestScenes(t *testing.T) {
 		"packing": smallJobsShareANode, "victims": victimsAreEvictedOnce, "lowered": loweredCapabilityStopsAGang,
 		"parents": parentsShareByWeight, "stream": largeGangPassesAStream, "explain": explainTellsWaitingFromStuck,
 		"quota": loweredQuotaStopsAGang, "volumes": preemptorWaitsForItsVolume, "plain": releasedPlainPodIsNotStuck,
-		"unbound": victimWithoutNodesFiresNoPolicy,
+		"unbound": victimWithoutNodesFiresNoPolicy, "guard": nothingPassesAReleasedGang,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -78,11 +78,28 @@ func victimsAreEvictedOnce(p *pool) {
 	}
 }
 
+// nothingPassesAReleasedGang has a gang that kube-scheduler never binds, so that it guards the nodes for as long as the test needs.
+func nothingPassesAReleasedGang(p *pool) {
+	p.addNodes(2)
+	p.addQueues(queue{name: "q"})
+	first := p.submit(workload{name: "first", queue: "q", pods: 2, gpus: gpusPerNode})
+	p.awaitStart(first)
+	next := p.submit(workload{name: "next", queue: "q", pods: 2, gpus: 4, spreadOver: absentKey})
+	p.await("nodes are held for next", func() bool { return next.group.held })
+	p.finish(first)
+	p.await("next is released", func() bool { return len(p.podsOf(next)) == 2 })
+	small := p.submit(workload{name: "small", queue: "q", pods: 1, gpus: 1})
+	p.await("small is decided on", func() bool { return small.group.admitted || strings.Contains(small.waits.Message, "behind") })
+	if small.group.admitted {
+		p.tb.Error("small was admitted, although it could be bound to the nodes that were held for next")
+	}
+}
+
 func victimWithoutNodesFiresNoPolicy(p *pool) {
 	p.addNodes(1)
 	p.addQueues(queue{name: "q", preempts: true})
 	low := p.submit(workload{name: "low", queue: "q", pods: 2, gpus: 4, spreadOver: absentKey, onEviction: batch.TerminateJobAction})
-	p.awaitMessage(low, "missing required label")
+	p.await("low has its pods", func() bool { return len(p.podsOf(low)) == 2 })
 	high := p.submit(workload{name: "high", queue: "q", pods: 1, gpus: gpusPerNode, urgent: true})
 	p.await("low is preempted", func() bool { return low.preemptions[high.name] > 0 && len(p.podsOf(low)) == 0 })
 	p.finish(high)

@@ -85,6 +85,7 @@ func nothingPassesAReleasedGang(p *pool) {
 	first := p.submit(workload{name: "first", queue: "q", pods: 2, gpus: gpusPerNode})
 	p.awaitStart(first)
 	next := p.submit(workload{name: "next", queue: "q", pods: 2, gpus: 4, spreadOver: absentKey})
+	defer p.remove(next)
 	p.await("nodes are held for next", func() bool { return next.group.held })
 	p.finish(first)
 	p.await("next is released", func() bool { return len(p.podsOf(next)) == 2 })
@@ -99,6 +100,7 @@ func victimWithoutNodesFiresNoPolicy(p *pool) {
 	p.addNodes(1)
 	p.addQueues(queue{name: "q", preempts: true})
 	low := p.submit(workload{name: "low", queue: "q", pods: 2, gpus: 4, spreadOver: absentKey, onEviction: batch.TerminateJobAction})
+	defer p.remove(low)
 	p.await("low has its pods", func() bool { return len(p.podsOf(low)) == 2 })
 	high := p.submit(workload{name: "high", queue: "q", pods: 1, gpus: gpusPerNode, urgent: true})
 	p.await("low is preempted", func() bool { return low.preemptions[high.name] > 0 && len(p.podsOf(low)) == 0 })
@@ -107,6 +109,11 @@ func victimWithoutNodesFiresNoPolicy(p *pool) {
 	if low.status.State.Phase != batch.Pending {
 		p.tb.Errorf("low has never run, and is %+v", low.status.State)
 	}
+}
+
+// remove deletes a Job. While a released gang is unbound, no overcommitted gang of any scene gets its pods.
+func (p *pool) remove(w *workload) {
+	p.unlessGone(func() error { return p.vc.Jobs(p.name).Delete(p.tb.Context(), w.name, metav1.DeleteOptions{}) })
 }
 
 func preemptorWaitsForItsVolume(p *pool) {

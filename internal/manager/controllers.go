@@ -47,6 +47,7 @@ type Controllers struct {
 	events     record.EventBroadcaster
 	sink       *eventqueue.Sink
 	requests   *limiter.Limiter
+	api        rest.Interface
 	components map[string]component
 	order      []string
 	ready      chan struct{}
@@ -86,6 +87,7 @@ func newControllers(cfg config.Controllers, rc *rest.Config, standby *informers.
 		events:     newBroadcaster(),
 		sink:       eventqueue.New(&typedcorev1.EventSinkImpl{Interface: client.CoreV1().Events("")}, log),
 		requests:   requests,
+		api:        client.Discovery().RESTClient(),
 		components: map[string]component{},
 		ready:      make(chan struct{}),
 		log:        log,
@@ -142,6 +144,8 @@ func (c *Controllers) Run(ctx context.Context) error {
 
 	var running sync.WaitGroup
 	running.Go(func() { c.sink.Run(ctx) })
+	// The limiter starts from the quickest read. An overloaded API server queues the others, and would look distant.
+	running.Go(func() { c.api.Get().AbsPath("/livez").Do(ctx) })
 	errs := make(chan error, len(c.components))
 	for _, name := range c.order {
 		running.Go(func() {

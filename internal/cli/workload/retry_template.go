@@ -32,7 +32,7 @@ func (c *cronOrigin) withCurrentTemplate(old workload.Object) (workload.Object, 
 	annotations := current.GetAnnotations()
 	for _, key := range []string{
 		batchv1.CronJobScheduledTimestampAnnotation, batch.ScheduledKey, run.OfAnnotation,
-		cronjobcli.OverridesAnnotation, start.StateKey,
+		cronjobcli.OverridesAnnotation, start.StateKey, run.PrunedAnnotation,
 	} {
 		if value, set := old.GetAnnotations()[key]; set {
 			annotations[key] = value

@@ -144,6 +144,24 @@ func TestRetryWithTheCurrentTemplateKeepsTheRun(t *testing.T) {
 	}
 }
 
+func TestRetryOfAJobThatIsBeingPrunedKeepsTheRun(t *testing.T) {
+	bench := failedShard(nil, func(*batchv1.JobSpec) {}, nil)
+	jobs := bench.Client.BatchV1().Jobs(Namespace)
+	old, err := jobs.Get(t.Context(), "shards-mine", metav1.GetOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	old.OwnerReferences[0].Controller, old.Annotations["drover.dev/pruned"] = new(false), string(old.UID)
+	_, err = jobs.Update(t.Context(), old, metav1.UpdateOptions{})
+	if err := errors.Join(err, Execute(t.Context(), NewCmdRetry(bench.Factory), "shards-mine", "--failed", "--current-template")); err != nil {
+		t.Fatal(err)
+	}
+	j, err := jobs.Get(t.Context(), "shards-mine-retry-1", metav1.GetOptions{})
+	if err != nil || j.Annotations["drover.dev/run-of"] != "cronjob/shards" || j.Annotations["drover.dev/pruned"] != "" {
+		t.Errorf("the retry has the annotations %v; error %v", j.GetAnnotations(), err)
+	}
+}
+
 func TestTheCurrentTemplateMustDivideTheWorkAsBefore(t *testing.T) {
 	for why, edit := range map[string]func(*batchv1.JobSpec){
 		"completions has changed from 3 to 2": func(s *batchv1.JobSpec) { s.Completions = new(int32(2)) },

@@ -101,11 +101,11 @@ func (s *cronSync[C, J]) pruneJob(ctx context.Context, d cronjob.Deletion) error
 		return s.delete(ctx, d)
 	}
 	err := s.c.holds.MarkPruned(ctx, s.facts.Namespace, d.Name, d.UID, s.facts.UID)
-	if !apierrors.IsForbidden(err) {
+	if !reconcile.IsDenied(err) {
 		return err
 	}
-	// The admission plugin OwnerReferencesPermissionEnforcement denies that write. The run is stored, so a deletion without it risks only
-	// a FailedDelete event.
+	// A policy or the admission plugin OwnerReferencesPermissionEnforcement denies that write. The run is stored, so a deletion without it
+	// risks only a FailedDelete event.
 	if err = s.delete(ctx, d); err == nil {
 		s.c.reportDeleted(s.cron, d.Name)
 	}

@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -21,7 +20,6 @@ import (
 	"github.com/drover-dev/drover/internal/core/job"
 	"github.com/drover-dev/drover/internal/core/pipeline/start"
 	"github.com/drover-dev/drover/internal/core/podstate"
-	"github.com/drover-dev/drover/internal/core/run"
 	"github.com/drover-dev/drover/internal/kubeclient/limiter"
 )
 
@@ -342,17 +340,9 @@ func (s *jobSync) account(ctx context.Context) (upToDate bool, err error) {
 			s.wake(wait, true)
 			return true, nil
 		}
-		writeCtx := s.statusContext(ctx, a)
-		end := func() {}
-		if round == 0 {
-			var ok bool
-			if end, ok = reconcile.BeginStatus(writeCtx); !ok {
-				return true, nil
-			}
-		}
-		stored, err := s.store(writeCtx, a)
-		if end(); err != nil || !stored {
-			return false, err
+		stored, postponed, err := s.storeInTurn(s.statusContext(ctx, a), a, round)
+		if !stored {
+			return postponed, err
 		}
 		if a.Final != nil {
 			s.finish(ctx, a.Untrack)
@@ -367,30 +357,6 @@ func (s *jobSync) account(ctx context.Context) (upToDate bool, err error) {
 	}
 	s.wake(time.Millisecond, false)
 	return true, nil
-}
-
-// statusContext hurries the first status of a Job that no CronJob has created: the client that has submitted it waits to see it start.
-// The status that shows it as ready takes turns with the starts.
-func (s *jobSync) statusContext(ctx context.Context, a job.Accounting) context.Context {
-	switch {
-	case s.job.Status.StartTime == nil && run.ScheduledTime(s.job).IsZero():
-		return limiter.Ahead(limiter.WithClass(ctx, limiter.Start))
-	case a.BecameReady && isReadinessAwaited(s.job):
-		return limiter.WithClass(ctx, limiter.Start)
-	}
-	return ctx
-}
-
-// finish removes the last finalizers of a finished Job. While other statuses wait, that would keep the sync in memory until all of
-// them are written, so it is left to the orphan queue. That queue does not count the rulings of a pod failure policy.
-func (s *jobSync) finish(ctx context.Context, pods []job.Untracking) {
-	if reconcile.IsBusy(ctx) && !slices.ContainsFunc(pods, func(p job.Untracking) bool { return p.Ruling != "" }) {
-		s.close()
-		s.reopen()
-		return
-	}
-	s.untrack(ctx, pods, true)
-	s.close()
 }
 
 // close releases the state of a finished Job. The overlay stays until the cache shows the terminal status, so that a

@@ -60,6 +60,17 @@ func IsGone(err error) bool {
 	}
 }
 
+// IsDenied reports whether authorization or admission has refused a write. A ValidatingAdmissionPolicy answers 422 by default, as
+// the API server's own validation does.
+func IsDenied(err error) bool {
+	switch s := statusOf(err); {
+	case isWebhookDenial(s), s.Code == http.StatusForbidden:
+		return true
+	default:
+		return s.Code == http.StatusUnprocessableEntity && strings.Contains(s.Message, "ValidatingAdmissionPolicy")
+	}
+}
+
 // IsNamespaceTerminating reports whether a create was rejected because its namespace is being deleted.
 func IsNamespaceTerminating(err error) bool {
 	return apierrors.HasStatusCause(err, corev1.NamespaceTerminatingCause)

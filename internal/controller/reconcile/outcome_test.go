@@ -63,3 +63,20 @@ func TestErrorsAreClassifiedByHTTPCode(t *testing.T) {
 		})
 	}
 }
+
+func TestIsDenied(t *testing.T) {
+	for message, tc := range map[string]struct {
+		code int32
+		want bool
+	}{
+		`cannot set an ownerRef on a resource you can't delete`:                         {403, true},
+		`admission webhook "owners.example.com" denied the request: no`:                 {400, true},
+		`jobs.batch "j" is forbidden: ValidatingAdmissionPolicy 'p' denied request: no`: {422, true},
+		`Job.batch "j" is invalid: metadata.ownerReferences.name: Required value`:       {422, false},
+		`too many requests`: {429, false},
+	} {
+		if got := IsDenied(&apierrors.StatusError{ErrStatus: metav1.Status{Code: tc.code, Message: message}}); got != tc.want {
+			t.Errorf("%s: got %t", message, got)
+		}
+	}
+}

@@ -136,9 +136,11 @@ func (r *Runner) dispatch(ctx context.Context, l Loop, running *sync.WaitGroup) 
 	}
 }
 
-func (r *Runner) process(ctx context.Context, l Loop, statuses StatusGate, key string) {
+func (r *Runner) process(ctx context.Context, l Loop, statuses *statusLine, key string) {
 	defer l.Queue.Done(key)
-	defer statuses.Leave(key) // a resumed sync may have nothing left to write
+	if statuses.isPlaced(key) {
+		defer statuses.Leave(key) // a resumed sync may have nothing left to write
+	}
 	if ctx.Err() != nil {
 		return // leadership may have been lost
 	}

@@ -117,6 +117,12 @@ func (s *statusLine) hasRoom(line *namespaceLine) bool {
 	return len(s.placed) < s.capacity() || line.places < max(1, s.capacity()/len(s.lines))
 }
 
+func (s *statusLine) isPlaced(key string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.placed.Has(key)
+}
+
 // Leave implements StatusGate.
 func (s *statusLine) Leave(key string) {
 	for _, next := range s.passOn(key) {

@@ -53,6 +53,17 @@ func (c Client) MarkPruned(ctx context.Context, namespace, name string, uid, cro
 	return err
 }
 
+// UnmarkPruned gives a Job back to the built-in controller, which then prunes it. It ignores a Job that no longer exists.
+func (c Client) UnmarkPruned(ctx context.Context, j *batchv1.Job) error {
+	patch := fmt.Appendf(nil, `{"metadata":{"uid":%q,"annotations":{%q:null},"ownerReferences":[{"uid":%q,"controller":true}]}}`,
+		j.UID, run.PrunedAnnotation, run.OwnerOf(j).UID)
+	_, err := c.Kube.BatchV1().Jobs(j.Namespace).Patch(ctx, j.Name, types.StrategicMergePatchType, patch, metav1.PatchOptions{}, "status")
+	if apierrors.IsNotFound(err) {
+		return nil
+	}
+	return err
+}
+
 // StopJob turns the background deletion of a Job into a foreground deletion, which deletes its pods although the Job stays.
 func (c Client) StopJob(ctx context.Context, namespace, name string, uid types.UID) error {
 	return c.Kube.BatchV1().Jobs(namespace).Delete(ctx, name, metav1.DeleteOptions{

@@ -130,10 +130,13 @@ func reportDependents(ctx context.Context, kube kubernetes.Interface, o *Options
 		namespaces = []string{metav1.NamespaceAll}
 	}
 	found := false
-	var held []*batchv1.Job
+	var held, pruned []*batchv1.Job
 	report := func(object runtime.Object) error {
 		if j, ok := object.(*batchv1.Job); ok && slices.Contains(j.Finalizers, spec.RecordFinalizer) {
 			held = append(held, j.DeepCopy())
+		}
+		if j, ok := object.(*batchv1.Job); ok && spec.ChildFromBatch(j).Pruned {
+			pruned = append(pruned, j.DeepCopy())
 		}
 		if line := describeDependent(object); line != "" {
 			found = true
@@ -166,6 +169,11 @@ func reportDependents(ctx context.Context, kube kubernetes.Interface, o *Options
 	// Not before: while Drover still schedules a CronJob, the finalizer may be all that keeps a run from starting again.
 	if err := releaseJobs(ctx, jobhold.Client{Kube: kube}, held, out); err != nil {
 		return err
+	}
+	for _, j := range pruned {
+		if err := (jobhold.Client{Kube: kube}).UnmarkPruned(ctx, j); err != nil {
+			return fmt.Errorf("giving Job %s/%s back to the built-in controller: %w", j.Namespace, j.Name, err)
+		}
 	}
 	fmt.Fprintln(out, "No Job or CronJob is assigned to Drover.")
 	return nil

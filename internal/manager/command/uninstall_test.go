@@ -53,6 +53,24 @@ CronJob team/template creates Jobs for Drover: remove spec.jobTemplate.spec.mana
 	}
 }
 
+func TestUninstallGivesPrunedJobsBack(t *testing.T) {
+	owner := metav1.OwnerReference{APIVersion: "batch/v1", Kind: "CronJob", Name: "c", UID: "cron", Controller: new(false)}
+	kube := fake.NewClientset(&batchv1.Job{ObjectMeta: metav1.ObjectMeta{
+		Namespace: "team", Name: "c-1", UID: "job", Annotations: map[string]string{"drover.dev/pruned": "job"},
+		OwnerReferences: []metav1.OwnerReference{owner},
+	}})
+	if err := reportDependents(t.Context(), kube, &Options{}, io.Discard); err != nil {
+		t.Fatal(err)
+	}
+	j, err := kube.BatchV1().Jobs("team").Get(t.Context(), "c-1", metav1.GetOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if owner.Controller = new(true); len(j.Annotations) > 0 || !cmp.Equal(j.OwnerReferences, []metav1.OwnerReference{owner}) {
+		t.Errorf("the Job has %v and %v", j.Annotations, j.OwnerReferences)
+	}
+}
+
 func TestRefusedUninstallRestoresOptInOrReportsThatItIsDisabled(t *testing.T) {
 	for _, restore := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {

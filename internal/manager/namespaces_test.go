@@ -226,7 +226,7 @@ func TestControllersRequestOnlySelectedNamespaces(t *testing.T) {
 	if paths := missing(); len(paths) > 0 {
 		t.Errorf("never requested: %q", paths)
 	}
-	clusterScoped := []string{"version", "priorityclasses", "queues", "nodes", "persistentvolumes"}
+	clusterScoped := []string{"version", "livez", "priorityclasses", "queues", "nodes", "persistentvolumes"}
 	for _, p := range api.paths() {
 		if !strings.Contains(p, "/namespaces/a/") && !strings.Contains(p, "/namespaces/b/") && !slices.Contains(clusterScoped, path.Base(p)) {
 			t.Errorf("requested %s, outside the selected namespaces", p)

@@ -8,9 +8,10 @@ rules:
 - apiGroups: [batch]
   resources: [jobs]
   verbs: [get, list, watch, delete]
+# No request deletes a status. OwnerReferencesPermissionEnforcement asks for that verb when a Job is marked for pruning.
 - apiGroups: [batch]
   resources: [jobs/status]
-  verbs: [update, patch]
+  verbs: [update, patch, delete]
 # For owner references with blockOwnerDeletion.
 - apiGroups: [batch]
   resources: [jobs/finalizers]

@@ -187,7 +187,11 @@ func TestFieldsOfANewerServerReachThePods(t *testing.T) {
 			t.Fatalf("waiting for %s:\n%s\n%s", what, get("pods,events"), r.output)
 		}
 	}
-	eventually("the default queue", func() bool { return get("queues", "-o", "name") != "" })
+	eventually("the default queue", func() bool { // discovery lists a new CRD with a delay
+		const kinds = "queues,jobs.batch.volcano.sh,cronjobs.batch.volcano.sh,jobflows,jobtemplates"
+		out, err := try(p.Kubeconfig, "", "kubectl", "get", kinds, "-o", "name")
+		return err == nil && strings.Contains(out, "/default")
+	})
 
 	run(newer, strings.ReplaceAll(futureWorkloads, "POD", futurePod), "kubectl", "create", "-f", "-")
 	var scheduled string

@@ -37,6 +37,7 @@ func TestGettingStartedCommands(t *testing.T) {
 }
 
 func TestDocumentationLinks(t *testing.T) {
+	dropped := strings.NewReplacer("'", "", ".", "") // from anchors
 	pages, _ := filepath.Glob("../../../docs/*.md")
 	for _, page := range append(pages, "../../../README.md", "../../../CONTRIBUTING.md") {
 		text, err := os.ReadFile(page)
@@ -44,7 +45,7 @@ func TestDocumentationLinks(t *testing.T) {
 		for _, link := range regexp.MustCompile(`\]\(([\w./-]+)(?:#([\w-]+))?\)`).FindAllStringSubmatch(string(text), -1) {
 			target, err := os.ReadFile(filepath.Join(filepath.Dir(page), link[1]))
 			heading := regexp.MustCompile(`(?im)^#+\W+` + strings.ReplaceAll(link[2], "-", `\W+`) + `\W*$`)
-			if os.IsNotExist(err) || link[2] != "" && !heading.MatchString(strings.ReplaceAll(string(target), "'", "")) { // anchors drop apostrophes
+			if os.IsNotExist(err) || link[2] != "" && !heading.MatchString(dropped.Replace(string(target))) {
 				t.Errorf("%s has a broken link: %s", page, link[0])
 			}
 		}
